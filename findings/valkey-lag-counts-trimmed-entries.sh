@@ -2,7 +2,7 @@
 # Valkey's XINFO GROUPS gives a consumer group a lag of 9 in a stream that has no entries.
 #
 # The guess was that the lag is the number of entries that the group can still read, or nil. Seen with Valkey 9.1.0: the lag includes
-# the entries that XTRIM has removed, and reading does not lower it.
+# the entries that XTRIM has removed, and reading does not lower it. Valkey's own tests expect trimmed entries to count.
 #
 # Output seen:
 #     entries: 0, lag: 9

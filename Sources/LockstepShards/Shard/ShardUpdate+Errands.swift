@@ -174,8 +174,8 @@ extension ShardUpdate {
     private static func notEncoded(_ error: any Error, hasRun: Bool) -> EncodedOutcome {
         let consequence =
             hasRun ? "The method has run, and all its changes of keyed maps were undone" : "The method did not run"
-        let message =
-            "An entry cannot be encoded to travel between shards: \(error). \(consequence). Make the entry smaller, or fix its `encode(to:)`."
+        let reason = (error as? LockstepError)?.message ?? "Encoding it throws \(error). Fix its `encode(to:)`."
+        let message = "An entry cannot travel between shards. \(reason) \(consequence)."
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
     }
 
