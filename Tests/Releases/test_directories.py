@@ -21,8 +21,8 @@ from harness import LOCKSTEP  # noqa: E402
 # The same data is written twice: before the snapshots, and into the log after them.
 PARTS = ["snapshot", "log"]
 CONTENT = bytes(range(256)) * 200
-# For each type of value: a write, a read and its reply. The key is the second word of both commands.
 ARCHIVES = sorted(HERE.glob("*.tar.xz"))
+# For each type of value: a write, a read and its reply. The key is the second word of both commands.
 VALUES = {
     "string": (["SET", CONTENT], ["GET"], CONTENT),
     "expiry": (["SET", "a", "EXAT", 8_000_000_000], ["EXPIRETIME"], 8_000_000_000),
