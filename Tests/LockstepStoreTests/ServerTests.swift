@@ -169,12 +169,12 @@ struct ServerTests {
         }
     }
 
-    @Test("The lag of a consumer group leaves out the entries that were deleted or trimmed")
+    @Test("The lag of a consumer group is exact or unknown after some entries were deleted")
     func lag() async throws {
         try await withStore(nodes: 1) { store in
             let client = store.clients[0]
             for (removal, lag) in [
-                ("XDEL s 1", 3), ("XDEL s 1 2 3", 1), ("XTRIM s MAXLEN 2", 2), ("XTRIM s MAXLEN 0", 0),
+                ("XDEL s 1", "3"), ("XDEL s 1 2", "nil"), ("XDEL s 1 2 3", "nil"), ("XDEL s 3", "nil"),
             ] {
                 for id in 1...4 { try await client("XADD s \(id) a b") }
                 try await client("XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", removal)

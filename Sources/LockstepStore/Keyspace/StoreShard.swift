@@ -2,7 +2,7 @@ import LockstepShards
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 ///
-/// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group leaves out removed entries.
+/// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
 @Replicated(level: 2)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.

@@ -62,10 +62,14 @@ struct Stream: Codable, Sendable {
         return addedCount - entries.count + (id == firstID ? 1 : 0)
     }
 
-    /// Returns the number of entries that a group has yet to read; nil if that is unknown.
+    /// Returns the number of entries that a group has yet to read; nil if deletions have made that unknown.
+    ///
+    /// As in Valkey, trimmed entries, and those of a stream that is now empty, can count until the group reads another entry.
     func lag(of group: ConsumerGroup) -> Int? {
-        let unread = entries[entries.index(above: group.lastID)...].count
-        return addedCount(after: group).map { min($0, unread) }
+        // Such a deletion spoils the group's count even if it lies before the first entry, and so has left no gap.
+        let hasDeletionAhead = greatestDeletedID != .min && group.lastID <= greatestDeletedID
+        guard hasDeletionAhead, !entries.isEmpty else { return addedCount(after: group) }
+        return addedCount(through: group.lastID).map { addedCount - $0 }
     }
 
     /// Returns the number of entries that were added after a group's position, including removed entries; nil if that is unknown.

@@ -134,27 +134,16 @@ def canonical(command, reply, is_damaged):
     return reply
 
 
-def correct_lags(server, key, groups):
-    """Takes the removed entries out of the lags in Valkey's reply to XINFO GROUPS (findings/valkey-lag-counts-trimmed-entries.sh)."""
-    for group in groups:
-        fields = group[1] if isinstance(group, tuple) else group
-        last_id, lag = fields[7], fields[11]
-        if isinstance(lag, int):
-            fields[11] = min(lag, len(server("XRANGE", key, b"(" + last_id, "+")))
-
-
 def compare(ours, theirs, generator, count, has_shards):
     """Returns the number of differences. After each, both servers begin empty again."""
     differences, queued, recent = 0, [], collections.deque(maxlen=2000)
     for _ in range(count):
         command, is_damaged = generator.command()
         is_nested = queued or command[0] == "EVAL"
-        if queued and command[0] in ("HELLO", "XINFO") or has_shards and is_nested and (command[0] in ("KEYS", "DBSIZE") or "hash0" in str(command[1:2])):
+        if queued and command[0] == "HELLO" or has_shards and is_nested and (command[0] in ("KEYS", "DBSIZE") or "hash0" in str(command[1:2])):
             continue
         recent.append(command)
         replies = [server(*command) for server in (ours, theirs)]
-        if command[0] == "XINFO" and isinstance(replies[1], list):
-            correct_lags(theirs, command[2], replies[1])
         if command[0] == "EXEC" and all(isinstance(reply, list) for reply in replies) and len(replies[0]) == len(replies[1]):
             results = [[canonical(inner, part, damaged) for (inner, damaged), part in zip(queued[1:], reply)] for reply in replies]
         else:
