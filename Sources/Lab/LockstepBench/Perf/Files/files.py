@@ -45,7 +45,7 @@ def lockstep(stack, work):
 
 
 def moosefs(stack, work):
-    """Returns a mount without caches, and a mount with the default caches. By default, `fsync` does not wait for a disk."""
+    """Returns a mount without caches, and a mount that caches names and attributes. By default, `fsync` does not wait for a disk."""
 
     def serve(program, name, **settings):
         (work / name).mkdir(exist_ok=True)
@@ -69,7 +69,7 @@ def moosefs(stack, work):
     subprocess.run(["mfssettrashtime", "0", folder], check=True, stdout=subprocess.DEVNULL)
     # The master places copies only on the chunk servers that have registered.
     time.sleep(5)
-    return folder, mount(stack, work / "cached", "mfsmount", "-f", "-H", ADDRESS)
+    return folder, mount(stack, work / "cached", "mfsmount", "-f", "-H", ADDRESS, "-o", "mfsattrcacheto=1,mfsentrycacheto=1")
 
 
 def median_time(operation, before=lambda: None):
