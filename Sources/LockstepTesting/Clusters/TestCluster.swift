@@ -130,11 +130,14 @@ public final class TestCluster: Sendable {
         if try await wait(upTo: configurations[0].failureTimeout, until: { try await states().allSatisfy(\.isReady) }) {
             return
         }
-        guard
-            try await wait(
-                upTo: configurations[0].callTimeout,
-                until: { try await !states().contains { $0 == .restoring || $0 == .recovering } })
-        else { throw TestClusterError("A group does not get its state back. Start the nodes that had its replicas.") }
+        let hasState = try await wait(upTo: configurations[0].callTimeout) {
+            if try await !states().contains(where: { $0 == .restoring || $0 == .recovering }) { return true }
+            // During an upgrade, a ready node may have a durable group that waits for the other members to host it.
+            return try await concurrentMap(majority) { await $0.report().notReady }.allSatisfy { $0 == nil }
+        }
+        guard hasState else {
+            throw TestClusterError("A group does not get its state back. Start the nodes that had its replicas.")
+        }
     }
 
     private func configuration(of name: String) throws -> NodeConfiguration {
