@@ -211,7 +211,7 @@ extension NodeStatus.Group {
         }
         let slow = status.slow.map { "\($0.name) has been behind the others for \(time($0.duration))" }
         let head: [String?] = [
-            placement.suspension.map { "calls wait: \($0)" },
+            placement.suspension.map { "suspended: \($0)" },
             status.load.map {
                 "the state is being loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
             },
