@@ -90,9 +90,15 @@ struct CommandTests {
                     // Inside a transaction no command blocks. A command that is refused at once would abort the transaction.
                     var table = CommandTable(Command.all)
                     let queued = commands.filter { (try? table.command(of: $0.map { ByteString($0) })) != nil }
-                    #expect(
-                        try await store.clients[0].replies(to: [["MULTI"]] + queued + [["EXEC"]]).last?.hasPrefix("[")
-                            == true)
+                    var transactions = [queued]
+                    while let next = transactions.popLast() {
+                        let reply = try await store.clients[0].replies(to: [["MULTI"]] + next + [["EXEC"]]).last ?? ""
+                        if reply.hasPrefix("[") { continue }
+                        // A command that meets a limit undoes its transaction, so the other commands run again in two halves.
+                        try #require(reply.contains("EXECABORT Transaction discarded because of: "))
+                        let half = next.count / 2
+                        if half > 0 { transactions += [Array(next[half...]), Array(next[..<half])] }
+                    }
                 }
                 #expect(try await store.replicasAgree())
             }
