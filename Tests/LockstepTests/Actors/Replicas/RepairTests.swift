@@ -1,5 +1,6 @@
 import Foundation
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
 import LockstepTesting
 import Testing
