@@ -103,7 +103,13 @@ struct ShardSetup: Sendable {
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
         let way: Upgrade = durable != nil && random.oneIn(2) ? .atRestart : .rolling
-        upgrade = random.oneIn(2) ? way : nil
+        let upgrades = random.oneIn(2)
+        switch flaw {
+        case nil: upgrade = upgrades ? way : nil
+        case .noMigration, .newFormEarly, .ownParts: upgrade = way
+        // An upgrade makes a run several times longer, and the other flaws need none.
+        default: upgrade = nil
+        }
         (tuning.partEntries, tuning.partSlots, tuning.flaw) = (1, 16_384, flaw)
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
