@@ -34,6 +34,10 @@ final class TypeDescriber {
             note(description.shape, description.sample, of: name)
         } else if let sample = Self.scalarSample(of: type) {
             samples[name] = sample
+        } else if String(reflecting: type) == "FoundationEssentials.URLComponents" {
+            // Its initializer traps on placeholder values where other types throw. All its fields are optional.
+            struct NoFields: Encodable {}
+            samples[name] = Self.encoded(NoFields())
         } else if let decodable = type as? any Decodable.Type {
             if !describeCases(of: decodable, named: name) { record(decodable, named: name) }
         }
