@@ -24,7 +24,11 @@ extension MethodDescription {
             parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
             + admission + [decoding]
             + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["call.reply { \(invocation) }"])
-        let numbers = ([number] + shorterForms.map(\.number)).map(\.description).joined(separator: ", ")
+        let shorter = shorterForms.map { form in
+            condition(of: form).map { "\(form.number) where \($0)" } ?? "\(form.number)"
+        }
+        // The compiler warns of a `where` after another pattern in the same line.
+        let numbers = (["\(number)"] + shorter).joined(separator: ",\n")
         return "case \(numbers):  // \(fullName)\n\(statements.joined(separator: "\n").indented)"
     }
 

@@ -22,7 +22,8 @@ struct EffectDefault {
         let values = element.parameterClause.map { Array($0.parameters) } ?? []
         return values.enumerated().compactMap { place, value in
             // An optional value that is missing is nil.
-            guard let usual = value.defaultValue?.value, usual.isConstant, !usual.is(NilLiteralExprSyntax.self),
+            guard let usual = value.defaultValue?.value, usual.isConstant || usual.implicitMemberName != nil,
+                !usual.is(NilLiteralExprSyntax.self),
                 !value.type.is(OptionalTypeSyntax.self)
             else { return nil }
             let label = value.firstName?.text.withoutBackticks ?? "_"

@@ -82,9 +82,10 @@ extension MethodDescription {
         let whole = encode(parameters, as: number, for: receiver, after: keys)
         if shorterForms.isEmpty { return whole }
         let shorter = shorterForms.reversed().map { form in
-            let conditions = form.omitted.map { place in
+            var conditions = form.omitted.map { place in
                 "Lockstep.CallArguments.isDefault(\(parameters[place].name), \(parameters[place].constantDefault ?? ""))"
             }
+            if let isConstant = condition(of: form) { conditions.append(isConstant) }
             let kept = parameters.indices.filter { !form.omitted.contains($0) }.map { parameters[$0] }
             return ["return \(encode(kept, as: form.number, for: receiver, after: keys))"]
                 .inBraces(after: "if \(conditions.joined(separator: ", "))")

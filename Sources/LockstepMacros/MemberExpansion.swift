@@ -76,7 +76,8 @@ extension MethodDescription {
             + "returning: \(types.last ?? "Void.self")\(thrown)\(names)\(keyed))"
         let forms = shorterForms.map { form in
             let value = self.parameters[form.omitted[0]].constantDefault ?? ""
-            return "schema.addForm(\(form.number), \(form.name.quoted), omitting: \(form.omitted[0]), \(value))"
+            let item = "schema.addForm(\(form.number), \(form.name.quoted), omitting: \(form.omitted[0]), \(value))"
+            return condition(of: form).map { "if \($0) { \(item) }" } ?? item
         }
         return (place?.reporting(code) ?? [code]) + forms
     }

@@ -12,8 +12,11 @@ struct MethodDescription {
         let type: String
         /// The default value as spelled.
         let defaultValue: String?
-        /// The default value as an expression of the parameter's type; nil unless the default is a constant.
+        /// The default value as an expression of the parameter's type; nil unless the default may be a constant.
         let constantDefault: String?
+        /// The code that tests whether a default such as `.normal` is an enum case; nil if the default needs no test. A static property such
+        /// as `.today` has the same spelling, and its value must travel with the call.
+        let enumCaseTest: String?
     }
 
     /// The name without arguments, as spelled.
@@ -120,8 +123,14 @@ extension MethodDescription.Parameter {
         defaultValue = parameter.defaultValue?.value.trimmedDescription
         if let value = parameter.defaultValue?.value, value.isConstant {
             constantDefault = "\(value.trimmedDescription) as \(type)"
+            enumCaseTest = nil
+        } else if let value = parameter.defaultValue?.value, let member = value.implicitMemberName {
+            let typed = "\(value.trimmedDescription) as \(type)"
+            constantDefault = typed
+            enumCaseTest = "Swift.String(describing: \(typed)) == \(member.quoted)"
         } else {
             constantDefault = nil
+            enumCaseTest = nil
         }
     }
 

@@ -9,6 +9,12 @@ struct MethodForm {
 }
 
 extension MethodDescription {
+    /// Returns the code that tests at run time whether a form omits only constants; nil if the spelling shows that.
+    func condition(of form: MethodForm) -> String? {
+        let tests = form.omitted.compactMap { parameters[$0].enumCaseTest }
+        return tests.isEmpty ? nil : tests.joined(separator: " && ")
+    }
+
     /// The forms that the method can have, from the longest to the shortest.
     fileprivate var possibleForms: [MethodForm] {
         let source = oldName ?? fullName
@@ -48,9 +54,15 @@ extension ActorDescription {
 }
 
 extension ExprSyntax {
-    /// The members that usually differ from call to call, or from process to process.
-    private static let changingMembers = ["now", "current", "autoupdatingCurrent", "random", "shared"]
+    /// The constants of the standard library and of Foundation that are usual as defaults.
+    private static let constantMembers = ["zero", "none", "min", "max", "infinity", "distantPast", "distantFuture"]
     private static let durationUnits = [".seconds", ".milliseconds", ".microseconds", ".nanoseconds"]
+
+    /// The name in an expression such as `.normal`, which may be an enum case or a static property.
+    var implicitMemberName: String? {
+        guard let member = self.as(MemberAccessExprSyntax.self), member.base == nil else { return nil }
+        return member.declName.baseName.text.withoutBackticks
+    }
 
     /// True if the spelling shows that the expression has one value on all replicas.
     var isConstant: Bool {
@@ -67,7 +79,7 @@ extension ExprSyntax {
             guard case .elements(let pairs) = dictionary.content else { return true }
             return pairs.allSatisfy { $0.key.isConstant && $0.value.isConstant }
         case .memberAccessExpr(let member):
-            return member.base == nil && !Self.changingMembers.contains(member.declName.baseName.text)
+            return member.base == nil && Self.constantMembers.contains(member.declName.baseName.text)
         case .functionCallExpr(let call):
             return Self.durationUnits.contains(call.calledExpression.trimmedDescription)
                 && call.arguments.allSatisfy(\.expression.isConstant)
