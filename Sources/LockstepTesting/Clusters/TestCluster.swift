@@ -130,13 +130,19 @@ public final class TestCluster: Sendable {
         if try await wait(upTo: configurations[0].failureTimeout, until: { try await states().allSatisfy(\.isReady) }) {
             return
         }
+        var obstacles: [String] = []
         let hasState = try await wait(upTo: configurations[0].callTimeout) {
-            if try await !states().contains(where: { $0 == .restoring || $0 == .recovering }) { return true }
-            // During an upgrade, a ready node may have a durable group that waits for the other members to host it.
-            return try await concurrentMap(majority) { await $0.report().notReady }.allSatisfy { $0 == nil }
+            obstacles = try await concurrentMap(majority) { node -> String? in
+                let states = await node.groupStates()
+                guard states.contains(.restoring) || states.contains(.recovering) else { return nil }
+                // During an upgrade, a ready node may have a durable group that waits for the other members to host it.
+                return await node.report().notReady
+            }.compactMap(\.self)
+            return obstacles.isEmpty
         }
         guard hasState else {
-            throw TestClusterError("A group does not get its state back. Start the nodes that had its replicas.")
+            throw TestClusterError(
+                "A group does not get its state back: \(obstacles). Start the nodes that had its replicas.")
         }
     }
 
