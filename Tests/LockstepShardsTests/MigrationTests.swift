@@ -62,7 +62,9 @@ private final class Members {
     /// Keeps "a" silent until the other members have gone on without it and `body` has run.
     func pauseFirst(during body: () async throws -> Void) async throws {
         try await cluster.partition(["a"])
-        while try cluster["b"].membership.view.members.count != cluster.names.count - 1 { try await Task.sleep(for: .milliseconds(10)) }
+        while try cluster["b"].membership.view.members.count != cluster.names.count - 1 {
+            try await Task.sleep(for: .milliseconds(10))
+        }
         try await body()
         try await cluster.heal()
         try await waitUntilReady("a")
