@@ -231,10 +231,13 @@ struct CoordinationUser: Sendable {
         return coordination.queue(key, of: UInt64.self, retries: retries)
     }
 
+    /// Adds two items, because few runs use queues, and an empty queue tests little.
     private func offer(_ key: String) async throws {
-        let item = workload.items.offer(key)
-        try await queue(key).add(item)
-        workload.items.noteOffered(item)
+        for _ in 0..<2 {
+            let item = workload.items.offer(key)
+            try await queue(key).add(item)
+            workload.items.noteOffered(item)
+        }
     }
 
     private func take(from key: String) async throws {
