@@ -6,6 +6,7 @@ enum NestedCollections {
     private static let ownModules: Set<Substring> = [
         "LockstepByzantine", "LockstepCollectives", "LockstepCoordination", "LockstepFiles", "LockstepPipelines",
         "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepBench", "LockstepDemo", "LockstepSimulation",
+        "LockstepKafka", "LockstepMirror", "LockstepRedis",
     ]
     /// The results by actor type. Describing a type runs its `init(from:)`, and an actor may have a thousand shards.
     private static let known = Mutex<[ObjectIdentifier: [String]]>([:])
