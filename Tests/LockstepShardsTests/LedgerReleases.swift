@@ -108,6 +108,12 @@ enum WrongInverse {
     distributed actor Ledger {
         @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 100 }, down: { max($0, 0) / 100 })
         private var cents = KeyedMap<String, Int>()
+
+        @Keyed(by: "payer", "payee")
+        distributed func transfer(_ amount: Int, from payer: String, to payee: String) {
+            cents[payer, default: 0] -= amount * 100
+            cents[payee, default: 0] += amount * 100
+        }
     }
 }
 

@@ -169,6 +169,26 @@ struct MigrationTests {
         }
     }
 
+    @Test("A value that `down` would change waits for the end of the upgrade, and arrives unchanged")
+    func wrongInverse() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            // The first member sends the messages of all shards.
+            let first = try cluster["a"].membership.view.members[0].name
+            let wrong = release { WrongInverse.Ledger(actorSystem: $0) }
+            let members = try await Members(of: cluster, shards: 2, isDurable: false) { node, shards, options in
+                try await (node.configuration.name == first ? wrong : inEuros)(node, shards, options)
+            }
+            let ledger = try #require(members.handles[first] as? WrongInverse.Ledger.Sharded)
+            async let transfer: Void = ledger.transfer(5, from: "b", to: "a")
+            let lender = try await ledger.shards.shard(0)
+            while try await lender.group.status().timers == 0 { try await Task.sleep(for: .milliseconds(10)) }
+            for name in cluster.names where name != first { try await members.restart(name, in: inCents) }
+            try await transfer
+            try await members.restart(first, in: inCents)
+            #expect(try await members[first].balances(of: ["a", "b"]) == [5, -5])
+        }
+    }
+
     @Test("Migrated entries wait for a shard that a member of the old release still hosts")
     func unevenLevels() async throws {
         try await withTestCluster(of: 3) { cluster in

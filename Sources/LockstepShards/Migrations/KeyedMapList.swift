@@ -46,13 +46,25 @@ public struct KeyedMapList: Sendable {
         return entries
     }
 
-    /// Returns entries in the form that their map has at a level, or at ``leastReaderLevel`` if that is higher.
+    /// Returns entries in the form that their map has at a level, or at ``leastReaderLevel`` if that is higher. Entries that an older
+    /// form cannot hold exactly keep their newer form.
     func downgrade(_ entries: MapEntries, to level: Int, noteLoss: (LockstepError) -> Void) throws -> MapEntries {
         var result = entries
         for migration in migrations[entries.name, default: []].reversed()
         where migration.former.level > max(level, leastReaderLevel) {
-            result = try migration.downgrade(result, noteLoss: noteLoss)
+            do {
+                result = try migration.downgrade(result)
+            } catch let loss as LockstepError where loss.code == .schemaMismatch {
+                noteLoss(loss)
+                break
+            }
         }
         return result
+    }
+
+    /// Returns the level of the first release that knows the form of some entries.
+    func level(of entries: MapEntries) -> Int {
+        guard let name = presentNames[entries.name] else { return 1 }
+        return migrations[name]?.first { $0.name == entries.name }?.former.level ?? 1
     }
 }

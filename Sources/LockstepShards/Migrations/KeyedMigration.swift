@@ -14,8 +14,8 @@ protocol KeyedMigration: Sendable {
 
     /// Returns entries of the migrated map as entries of the former map; unchanged if the migration has no inverse.
     ///
-    /// - Parameter noteLoss: Receives an error for each value that the former map cannot hold exactly.
-    func downgrade(_ entries: MapEntries, noteLoss: (LockstepError) -> Void) throws -> MapEntries
+    /// - Throws: `schemaMismatch` for a value that the former map cannot hold exactly.
+    func downgrade(_ entries: MapEntries) throws -> MapEntries
 }
 
 /// A migration with the types of its entries.
@@ -42,11 +42,11 @@ struct ValueMigration<Key: ShardKey, Old: Codable & Sendable, New: Codable & Sen
         try convert(entries, to: name) { _, value in up(value) }
     }
 
-    func downgrade(_ entries: MapEntries, noteLoss: (LockstepError) -> Void) throws -> MapEntries {
+    func downgrade(_ entries: MapEntries) throws -> MapEntries {
         guard let down else { return entries }
         return try convert(entries, to: former.name) { (key, value: New) -> Old in
             let old = down(value)
-            if let error = try loss(of: value, sentAs: old, for: key) { noteLoss(error) }
+            if let error = try loss(of: value, sentAs: old, for: key) { throw error }
             return old
         }
     }

@@ -129,6 +129,16 @@ struct ShardMessage: Codable, Sendable {
     /// The level that the receiver's group needs to understand the content; nil for any level.
     var level: Int?
 
+    /// The lent and the moved entries that travel in the message.
+    var entries: [MapEntries] {
+        let borrowed = errands.flatMap(\.borrowed).flatMap(\.entries.value)
+        switch content {
+        case .back(let loan), .outcome(_, _, let loan?): return loan.entries.value
+        case .part(let part): return part.entries + borrowed
+        default: return borrowed
+        }
+    }
+
     /// The calls of the actor that travel in the message.
     var errands: [Errand] {
         switch content {

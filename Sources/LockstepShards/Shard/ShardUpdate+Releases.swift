@@ -11,7 +11,7 @@ extension ShardUpdate {
         let level = system.context.level
         return try entries.map {
             try shard.keyedMaps.downgrade($0, to: level) {
-                shard.log?.error("a migration changes an entry", because: $0.message)
+                shard.log?.error("an entry cannot travel until the upgrade is complete", because: $0.message)
             }
         }
     }
@@ -39,8 +39,10 @@ extension ShardUpdate {
 
     // MARK: - The levels of messages
 
-    /// The level that a group needs to take the messages that this shard sends now.
-    var messageLevel: Int { max(system.context.level, shard.keyedMaps.leastReaderLevel) }
+    /// Returns the level that a group needs to take a message that this shard sends now.
+    func level(of message: ShardMessage) -> Int {
+        message.entries.reduce(system.context.level) { max($0, shard.keyedMaps.level(of: $1)) }
+    }
 
     /// Takes a message, or keeps it until this group has the message's level. The levels of the shards need not rise at the same moment.
     func receiveAtItsLevel(_ message: ShardMessage) throws {

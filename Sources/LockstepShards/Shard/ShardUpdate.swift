@@ -65,8 +65,8 @@ struct ShardUpdate {
 
     func send(_ content: ShardMessage.Content, to target: Int) throws {
         let sequence = shard.state.sent[target, default: 0] + 1
-        let message = ShardMessage(
-            from: index, epoch: shard.state.epoch, sequence: sequence, content: content, level: messageLevel)
+        var message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
+        message.level = level(of: message)
         try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
         shard.state.sent[target] = sequence
     }
