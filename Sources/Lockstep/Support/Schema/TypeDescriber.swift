@@ -35,9 +35,9 @@ final class TypeDescriber {
         } else if let sample = Self.scalarSample(of: type) {
             samples[name] = sample
         } else if String(reflecting: type) == "FoundationEssentials.URLComponents" {
-            // Its initializer traps on placeholder values where other types throw. All its fields are optional.
-            struct NoFields: Encodable {}
-            samples[name] = Self.encoded(NoFields())
+            // Its initializer traps on placeholder values where other types throw. Only its path is required.
+            struct Sample: Encodable { let path: String }
+            samples[name] = Self.encoded(Sample(path: ""))
         } else if let decodable = type as? any Decodable.Type {
             if !describeCases(of: decodable, named: name) { record(decodable, named: name) }
         }
