@@ -17,7 +17,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     /// The group that the sequence follows into the node's next incarnation; nil if the sequence ends with its feed.
     var group: Group<Replica>?
 
-    /// The same sequence, which ends with an error as soon as the node is excluded.
+    /// A sequence of these changes that ends with an error as soon as the node is excluded.
     package var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
 
     /// Returns an iterator that starts at the beginning of the sequence.
