@@ -128,10 +128,10 @@ public final class Party<Machine: AgreedMachine>: Sendable {
 
     private static func listen(at address: NodeAddress, for gateway: NIOLoopBound<Gateway>) async throws {
         do {
-            _ = try await ServerBootstrap(group: gateway.eventLoop).childChannelOption(
-                .tcpOption(.tcp_nodelay), value: 1
-            )
-            .listen(at: address) { try gateway.value.accept($0) }
+            _ = try await ServerBootstrap(group: gateway.eventLoop).listen(at: address) {
+                try Connection.prepare($0)
+                try gateway.value.accept($0)
+            }
         } catch {
             throw ByzantineError(
                 .invalidConfiguration, "The party cannot listen at \(address): \(error). Choose another address.")

@@ -27,10 +27,10 @@ package final class TCPNetwork: StreamNetwork {
     }
 
     package func listen(
-        at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
+        at address: NodeAddress, _ security: StreamSecurity, limits: StreamLimits, logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws -> any StreamPort {
-        try await TCPPort(at: address, security, logger: logger, take: take)
+        try await TCPPort(at: address, security, limits: limits, logger: logger, take: take)
     }
 
     package func memory(
@@ -41,7 +41,7 @@ package final class TCPNetwork: StreamNetwork {
 
     package func connect(
         to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity,
-        filter: ConnectionFilter?
+        limits: StreamLimits, filter: ConnectionFilter?
     ) throws(RendezvousError) -> any StreamSocket {
         let socket = try TCPSocket()
         _ = socket.send([purpose.rawValue], numbers: [])
@@ -62,8 +62,10 @@ package final class TCPNetwork: StreamNetwork {
             .connect(host: address.host, port: address.port)
             .whenComplete { result in
                 switch result {
-                // With TLS the socket begins when the gate opens.
-                case .success(let channel): if security.isPlain { socket.begin(on: channel) }
+                case .success(let channel):
+                    if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
+                    // With TLS the socket begins when the gate opens.
+                    if security.isPlain { socket.begin(on: channel) }
                 case .failure: socket.end()
                 }
             }
@@ -108,13 +110,4 @@ extension StreamSecurity {
             if case .tls(let credentials) = self { credentials.current as? TLSCredentials } else { nil }
         }
     #endif
-}
-
-extension Channel {
-    /// Sets the options that all connections between hosts have.
-    func setConnectionOptions() throws {
-        guard let options = syncOptions else { return }
-        try options.setOption(.tcpOption(.tcp_nodelay), value: 1)
-        try options.setOption(.socketOption(.so_keepalive), value: 1)
-    }
 }

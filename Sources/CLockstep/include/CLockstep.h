@@ -22,6 +22,7 @@
 #include "lockstep_simulation.h"
 #include "lockstep_socket.h"
 #include "lockstep_task.h"
+#include "lockstep_tcp.h"
 #include "lockstep_topology.h"
 #include "lockstep_verbs.h"
 

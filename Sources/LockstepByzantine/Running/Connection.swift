@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepNetwork
 import NIOCore
 
 /// A TCP connection that carries frames, each after its length in four bytes. It belongs to its event loop.
@@ -25,6 +26,14 @@ final class Connection: ChannelInboundHandler {
     init(_ channel: any Channel, bytesMax: Int, receive: @escaping (Frame, Connection) -> Void) throws {
         (self.channel, self.bytesMax, self.receive) = (channel, bytesMax, receive)
         try channel.pipeline.syncOperations.addHandler(self)
+    }
+
+    /// Gives a new channel its options and its time limit. It must be called on the channel's event loop.
+    static func prepare(_ channel: any Channel) throws {
+        try channel.setConnectionOptions()
+        // A peer that does not read may be a liar, and gets no more time than a silent peer.
+        let time = StreamLimits().long
+        channel.enforce(StreamLimit(stalled: time, idle: time, waitsForReader: false))
     }
 
     /// True if much of what was sent has not been taken by the peer.

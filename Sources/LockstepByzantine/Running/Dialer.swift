@@ -44,7 +44,8 @@ final class Dialer {
         guard link == nil, !isClosed, !exchange(&isDialing, with: true) else { return }
         let address = addresses[attempts % addresses.count]
         attempts += 1
-        ClientBootstrap(group: loop).connectTimeout(.seconds(3)).channelOption(.tcpOption(.tcp_nodelay), value: 1)
+        ClientBootstrap(group: loop).connectTimeout(.seconds(3))
+            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try Connection.prepare(channel) } }
             .connect(host: address.host, port: address.port).assumeIsolated().whenComplete { [self] result in
                 isDialing = false
                 // A party may be down. After either failure below, the next attempt takes the next address.

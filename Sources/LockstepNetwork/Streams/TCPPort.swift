@@ -17,7 +17,7 @@ final class TCPPort: StreamPort {
     ///   - take: Receives the connections; returns false to end one.
     /// - Throws: `RendezvousError.rejected` or `.unresolved` if the address cannot be bound.
     init(
-        at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
+        at address: NodeAddress, _ security: StreamSecurity, limits: StreamLimits = StreamLimits(), logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws {
         let strangers = Strangers(logger)
@@ -25,7 +25,7 @@ final class TCPPort: StreamPort {
             .childChannelOption(.autoRead, value: false)
         do {
             (port, self.address) = try await bootstrap.listen(at: address) {
-                try Self.admit($0, security, strangers, take)
+                try Self.admit($0, security, limits, strangers, take)
             }
         } catch let error where !(error is CancellationError) {
             // The parser fails for a host name, which is no mistake.
@@ -46,7 +46,7 @@ final class TCPPort: StreamPort {
     func close() { port.close(promise: nil) }
 
     private static func admit(
-        _ channel: any Channel, _ security: StreamSecurity, _ strangers: Strangers,
+        _ channel: any Channel, _ security: StreamSecurity, _ limits: StreamLimits, _ strangers: Strangers,
         _ take: @escaping (IncomingStream) -> Bool
     ) throws {
         strangers.add(channel)
@@ -68,6 +68,7 @@ final class TCPPort: StreamPort {
             guard let channel, strangers.remove(channel), let purpose = StreamPurpose(rawValue: bytes[0]) else {
                 return false
             }
+            if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
             return take(IncomingStream(socket: socket, purpose: purpose))
         } onFlaw: {
             strangers.note("The \(whom) \($0)")

@@ -4,6 +4,8 @@ import Logging
 struct StreamCaller: Sendable {
     let network: any StreamNetwork
     let security: StreamSecurity
+    /// The time limits of the connections that this process makes and accepts.
+    var limits = StreamLimits()
     /// Lets a test partition the network.
     var filter: ConnectionFilter?
 
@@ -13,7 +15,7 @@ struct StreamCaller: Sendable {
     func connect(
         to address: NodeAddress, for purpose: StreamPurpose, node: String? = nil
     ) throws(RendezvousError) -> any StreamSocket {
-        try network.connect(to: address, for: purpose, node: node, security, filter: filter)
+        try network.connect(to: address, for: purpose, node: node, security, limits: limits, filter: filter)
     }
 }
 

@@ -20,7 +20,8 @@ final class StreamEndpoint: Sendable {
         let (visitors, nodes, clients) = (try StreamQueue(), try StreamQueue(), try StreamQueue())
         let (channels, mirrors) = (try StreamQueue(), try StreamQueue())
         (self.channels, self.mirrors) = (channels, mirrors)
-        port = try await caller.network.listen(at: address, caller.security, logger: logger) { stream in
+        port = try await caller.network.listen(at: address, caller.security, limits: caller.limits, logger: logger) {
+            stream in
             switch stream.purpose {
             case .rendezvous: visitors.add(stream)
             case .clients: clients.add(stream)

@@ -16,7 +16,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
     ///
     /// - Throws: `RendezvousError.rejected` if the address is not available.
     func listen(
-        at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
+        at address: NodeAddress, _ security: StreamSecurity, limits: StreamLimits, logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws -> any StreamPort
 
@@ -25,7 +25,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
     /// - Parameter node: The name of the node that must answer, if it is known.
     func connect(
         to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity,
-        filter: ConnectionFilter?
+        limits: StreamLimits, filter: ConnectionFilter?
     ) throws(RendezvousError) -> any StreamSocket
 
     /// Makes memory for a peer that is reached over such connections, one for each channel.
