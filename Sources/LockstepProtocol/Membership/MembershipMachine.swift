@@ -104,6 +104,9 @@ package struct MembershipMachine: ~Copyable {
         }
     }
 
+    /// True while this node is a member that installs a view or ends one.
+    package var isChangingView: Bool { role == .member && phase != .running }
+
     // MARK: - Events
 
     /// Notes that there is a channel to a peer, for the first time or again, and that its region can be read.

@@ -35,6 +35,12 @@ package final class Mesh: Sendable {
     /// events, unless the other side has begun to reconnect.
     package func renew(_ node: MeshNode) { orders.give(.renew(node)) }
 
+    /// Ends the connection to a node if its memory is out of reach: ``MeshEvent/disconnected(_:_:)`` follows then.
+    func closeIfBroken(_ node: UInt64) { orders.give(.closeIfBroken(node)) }
+
+    /// Starts an unanswered call to a node anew, because TCP repeats its first packet only after a second or more.
+    func redial(_ node: UInt64) { orders.give(.redial(node)) }
+
     /// Connects in a moment to a node that was not reached: it may only have had no time to answer.
     package func connectAgain(to node: MeshNode) { orders.give(.connectAgain(node)) }
 

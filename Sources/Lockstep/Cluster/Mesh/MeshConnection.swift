@@ -34,6 +34,9 @@ final class MeshConnection: Connection<MeshMessage> {
     /// The node at the other end; known from the start if it was called.
     var id: UInt64? { (node ?? called)?.id }
 
+    /// True if the node's memory was connected, and is out of reach now.
+    var isBroken: Bool { isWhole && memory?.isOpen == false }
+
     override var expiry: Int64 { isWhole ? .max : silentUntil }
 }
 

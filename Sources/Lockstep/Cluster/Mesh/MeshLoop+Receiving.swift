@@ -60,6 +60,8 @@ extension MeshLoop {
             throw .malformed("it is another node's identity")
         }
         let node = hello.seen(as: connection.process)
+        // After a partition, the end of the former connection may arrive long after the new call.
+        closeIfBroken(node.id)
         guard isWanted(connection, from: node) else { return }
         do {
             let mirror = try region.map { try plan.map($0, node.regionSize) }

@@ -8,6 +8,8 @@ final class MeshLoop: SocketLoop {
         case connect(MeshNode)
         case connectAgain(MeshNode)
         case renew(MeshNode)
+        case closeIfBroken(UInt64)
+        case redial(UInt64)
         case send(MeshMessage, Descriptor?, to: UInt64)
         case disconnect(UInt64)
         case count(PendingReply)
@@ -41,9 +43,12 @@ final class MeshLoop: SocketLoop {
         case .connectAgain(let node):
             recall(node, after: ControlLimit.retryNanosecondsMax)
         case .renew(let node):
-            let lost = connections.filter { $0.id == node.id && $0.isWhole && $0.memory?.isOpen == false }
-            for connection in lost { close(connection) }
+            closeIfBroken(node.id)
             call(node)
+        case .closeIfBroken(let id):
+            closeIfBroken(id)
+        case .redial(let id):
+            redial(id)
         case .send(let message, let descriptor, let id):
             // Before both sides know each other's memory, messages are not expected.
             guard let connection = connections.first(where: { $0.node?.id == id && $0.isWhole }) else { return }
@@ -58,6 +63,8 @@ final class MeshLoop: SocketLoop {
             reply.succeed(resources)
         case .close:
             for connection in connections where connection.node != nil { _ = connection.send(.goodbye) }
+            // The handles of a program may keep a peer's memory for long, and must not keep its connections.
+            for connection in connections { (connection.memory as? any StreamMemory)?.close() }
             sockets.close()
         }
     }
@@ -106,6 +113,15 @@ extension MeshLoop {
         }
     }
 
+    private func redial(_ id: UInt64) {
+        guard let attempt = connections.first(where: { $0.id == id && !$0.handshake.isProven }),
+            let node = attempt.called
+        else { return }
+        (attempt.socket as? any StreamSocket)?.abort()
+        drop(attempt)
+        call(node)
+    }
+
     func accept(_ incoming: IncomingSocket) {
         let branch = incoming.channel.map { MeshBranch(channel: $0) }
         // Branches have a limit of their own: each node opens up to nine at once.
@@ -128,6 +144,10 @@ extension MeshLoop {
 // MARK: - Closing
 
 extension MeshLoop {
+    func closeIfBroken(_ id: UInt64) {
+        for connection in connections where connection.id == id && connection.isBroken { close(connection) }
+    }
+
     /// Closes a connection without an event.
     func drop(_ connection: MeshConnection) {
         _ = sockets.remove(connection)

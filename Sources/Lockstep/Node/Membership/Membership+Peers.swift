@@ -7,7 +7,7 @@ extension Membership {
     // MARK: - Connections
 
     /// The members that this node has to stay connected with.
-    private var neededMembers: [MemberRecord] { (pending?.view.members ?? []) + (installed?.members ?? []) }
+    var neededMembers: [MemberRecord] { (pending?.view.members ?? []) + (installed?.members ?? []) }
 
     func noteConnected(_ node: UInt64, _ memory: any PeerMemory) {
         if let record = neededMembers.first(where: { $0.incarnation == node }) { connect(record, memory) }
@@ -45,34 +45,9 @@ extension Membership {
         machine.noteConnected(record.peer, incarnation: record.incarnation, mirror.mirror)
     }
 
-    private func isMember(_ record: MemberRecord) -> Bool { machine.view.rank(of: record) != nil }
+    func isMember(_ record: MemberRecord) -> Bool { machine.view.rank(of: record) != nil }
 
-    /// Releases the memory of nodes that were gone in the view before.
-    func releaseDeparted(after installation: Installation) {
-        let kept = Set((installation.view.members + installation.previous.members).map(\.incarnation))
-        for (peer, record) in places where !kept.contains(record.incarnation) && isGone(record) {
-            _ = fabric.disconnect(peer)
-            places[peer] = nil
-            release(record)
-        }
-        for record in displaced where !kept.contains(record.incarnation) { release(record) }
-        displaced.removeAll { !kept.contains($0.incarnation) }
-    }
-
-    private func release(_ record: MemberRecord) {
-        noteEnd(of: record.incarnation)
-        machine.noteForgotten(record.peer, incarnation: record.incarnation)
-        mirrors[record.incarnation] = nil
-        dead.remove(record.incarnation)
-        renewed.remove(record.incarnation)
-    }
-
-    /// Returns true if a node is dead or its connection is lost.
-    private func isGone(_ record: MemberRecord) -> Bool {
-        dead.contains(record.incarnation) || fabric.life(of: record.peer) == .lost
-    }
-
-    private func noteEnd(of node: UInt64) {
+    func noteEnd(of node: UInt64) {
         resources.pollers.first.run { $0.noteEnd(of: node) }
     }
 
@@ -176,6 +151,7 @@ extension Membership {
             // Only a member that was out of reach: one that is merely slow gains nothing from a new connection.
             guard unreached.remove(node) != nil else { continue }
             (mirrors[node] as? any StreamMemory)?.close()
+            rendezvous.mesh.redial(node)
         }
     }
 

@@ -59,6 +59,7 @@ public actor Membership {
     var places: [Peer: MemberRecord] = [:]
     /// Former members and candidates whose places newcomers have taken, and whose memory is not released yet.
     var displaced: [MemberRecord] = []
+    var departed = DepartedNodes()
     var dead: Set<UInt64> = []
     /// Members whose memory is out of reach, and asked for again.
     var renewed: Set<UInt64> = []
@@ -157,6 +158,7 @@ public actor Membership {
     /// Steps the machine once; false if the thread may sleep.
     private func turn() -> Bool {
         let hasRunJobs = thread.runJobs()
+        if ending == nil { sweepDeparted(at: now()) }
         guard ending == nil else { return true }
         noteDeaths()
         noteStarved()
