@@ -90,7 +90,9 @@ enum LostMember {
     static func first(of node: Node, failureTimeout: Duration) async throws -> ProgramFailure {
         let watch = Task {
             for await view in node.membership.views {
-                guard let change = view.change, let lost = (change.failed + change.silent).first else { continue }
+                guard let change = view.change, let lost = (change.failed + change.silent + change.slow).first else {
+                    continue
+                }
                 return ProgramFailure(
                     "The member \(lost.name) is lost. See what it has said, and start all members again.")
             }
