@@ -25,10 +25,12 @@ async def serve_front(plan: Plan) -> None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, task.cancel)
         # The cancellation is that signal, and so is the regular end.
         stack.enter_context(contextlib.suppress(asyncio.CancelledError))
+        member = None
         if plan.member is not None:
             member = await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
-            stack.callback(asyncio.create_task(_end_without_quorum(plan, member)).cancel)
         client = await stack.enter_async_context(await connect_async(plan.cluster))
+        if member is not None:
+            stack.callback(asyncio.create_task(_end_without_quorum(plan, member, client)).cancel)
         if plan.listener:
             from .http import serving
 
@@ -36,17 +38,29 @@ async def serve_front(plan: Plan) -> None:
         await _follow_orders(plan, client)
 
 
-async def _end_without_quorum(plan: Plan, member: AsyncMember) -> None:
+async def _end_without_quorum(plan: Plan, member: AsyncMember, client: AsyncClient) -> None:
     """Ends this process, which the command starts again. A member without a disk cannot regain its quorum from restarted members."""
-    while plan.checks_without_quorum < 10:
+    is_excluded = False
+    # An excluded member of a working cluster returns by itself, and a restart would not shorten its quarantine.
+    while plan.checks_without_quorum < 10 or (is_excluded and await _reaches_quorum(client)):
         await asyncio.sleep(1)
         try:
             await asyncio.wait_for(member.leader("serve"), 1)
             plan.checks_without_quorum = 0
-        except (LockstepError, TimeoutError):
+            is_excluded = False
+        except (LockstepError, TimeoutError) as error:
+            is_excluded = is_excluded or (isinstance(error, LockstepError) and error.code == "excluded")
             plan.checks_without_quorum += 1
     say("The member has lost its quorum. It starts again, so that it can found a new cluster with members that have restarted.")
     os._exit(1)
+
+
+async def _reaches_quorum(client: AsyncClient) -> bool:
+    try:
+        await asyncio.wait_for(client.leader("serve"), 5)
+    except (LockstepError, TimeoutError):
+        return False
+    return True
 
 
 async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
