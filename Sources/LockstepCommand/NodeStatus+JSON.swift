@@ -88,6 +88,7 @@ extension ViewChangeReport {
             "left": left,
             "failed": failed,
             "silent": silent,
+            "slow": slow,
             "leader": leader,
             "ballot": ballot,
             "steps": steps.map(\.json),
@@ -180,6 +181,7 @@ extension JoinProgress {
                 "missing": missing,
                 "missingSeeds": missingSeeds,
                 "withoutMajority": withoutMajority,
+                "keptOut": keptOut,
             ] as JSONObject
         return ["cluster": address.cluster, "node": address.node, "joining": joining]
     }

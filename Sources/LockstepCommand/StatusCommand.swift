@@ -41,12 +41,22 @@ struct StatusCommand: ParsableCommand {
                 let status = try NodeStatus(at: address, hashingState: hash)
                 Terminal.writeLine(
                     try json ? status.json.line() : status.text(rates: try rates(since: status, at: address)))
-            } catch let error as LockstepError {
+            } catch let failure as LockstepError {
+                let error = absence(of: address) ?? failure
                 isComplete = false
                 Terminal.writeLine(try json ? error.json(of: address).line() : "\(error.message)\n")
             }
         }
         if !isComplete { throw ProgramExit.failure }
+    }
+
+    /// Returns the reason why a running node has no status, as between an exclusion and its return.
+    private func absence(of address: StatusAddress) -> LockstepError? {
+        // The caller reports a node that does not answer.
+        let problems = (try? NodeProblem.all(at: address)) ?? []
+        guard let problem = problems.first(where: { $0.topic == .node && $0.severity == .failure }) else { return nil }
+        return LockstepError(
+            .notMember, "The node \"\(address.node)\" does not serve. \(problem.text) \(problem.advice)")
     }
 
     /// Returns the updates a second of each group, by a second reading; nothing if the node has no shards.

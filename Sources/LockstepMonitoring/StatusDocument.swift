@@ -5,13 +5,14 @@ import Lockstep
 struct StatusDocument: Encodable {
     private let cluster, node, state: String
     private let time: Double
-    private let ready, hearsMajority: Bool
+    private let ready, hearsMajority, isKeptOut: Bool
     private let notReady: String?
     private let view: UInt64?
     private let clients: Int
     private let problems: [NodeProblem]
     private let tolerance: Tolerance?
     private let members: [Member]
+    private let quarantines: [QuarantinedNode]
     private let views: [ViewChange]
     private let pollers: [Poller]
     private let bucketSeconds = DurationCounts.bounds
@@ -40,6 +41,10 @@ struct StatusDocument: Encodable {
                 name: member.name, role: member.role.rawValue, processID: member.processID,
                 address: member.address?.description, labels: member.labels.values,
                 link: report.links[member.incarnation]?.rawValue, isHeard: !report.silent.contains(member.incarnation))
+        }
+        isKeptOut = report.isKeptOut
+        quarantines = report.quarantines.map {
+            QuarantinedNode(name: $0.node, reason: $0.reason.rawValue, seconds: $0.remaining / .seconds(1))
         }
         views = report.changes.map { change in
             ViewChange(
@@ -76,6 +81,11 @@ struct StatusDocument: Encodable {
         let labels: [String: String]
         let link: String?
         let isHeard: Bool
+    }
+
+    private struct QuarantinedNode: Encodable {
+        let name, reason: String
+        let seconds: Double
     }
 
     private struct ViewChange: Encodable {

@@ -44,6 +44,25 @@ struct FormatTests {
         }
     }
 
+    @Test("A quarantine and a slow member are in the metrics, the problems and the data of the page")
+    func demotions() throws {
+        var report = NodeReport(cluster: "shop", node: "a")
+        report.quarantines = [Quarantine(node: "c", reason: .slow, remaining: .seconds(20))]
+        report.slowMembers = ["b"]
+        for line in [
+            "lockstep_quarantined_nodes 1", "lockstep_slow_members 1", "lockstep_kept_out 0",
+            #"lockstep_exclusions_total{reason="slow"} 0"#,
+        ] {
+            #expect(report.prometheusText.contains("\n\(line)\n"))
+        }
+        #expect(try StatusDocument(report).encoded().contains(#"[{"name":"c","reason":"slow","seconds":20}]"#))
+        #expect(
+            Diagnosis(report, since: nil).problems.map(\.text) == [
+                #"The node "c" was left out as slow, and stays in quarantine for 20 s."#,
+                #"A majority finds the member "b" slow, and it is still in the view."#,
+            ])
+    }
+
     @Test("The expiry of a certificate is a metric")
     func certificateExpiry() {
         let report = NodeReport(cluster: "shop", node: "a", certificateExpiry: 1_800_000_000)

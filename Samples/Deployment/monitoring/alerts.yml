@@ -23,6 +23,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is in a view of {{ $value }} members."
           reason: Longer than a step of a rolling restart. The next failure may cost the majority.
+      - alert: LockstepMemberExcluded
+        expr: increase(lockstep_exclusions_total{reason=~"silent|slow"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen a member left out as {{ $labels.reason }}. Its log names the member."
+          reason: The member may be back within seconds, so no other alert shows its bad disk or link. A planned stop does not count.
+      - alert: LockstepNodeKeptOut
+        expr: lockstep_kept_out == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is in quarantine, or fails its probation. /health/ready says why."
+          reason: A first quarantine takes ten seconds. After a minute the fault has lasted or has come back.
+      - alert: LockstepSlowMemberStays
+        expr: lockstep_slow_members > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A slow member delays {{ $labels.instance }}, and is not demoted."
+          reason: A demotion takes seconds. If the cluster cannot spare the member, all callers stay slow until an operator acts.
       - alert: LockstepReplicasDiffer
         expr: lockstep_divergences_total > 0
         labels: {severity: critical}

@@ -23,6 +23,9 @@ extension Finding {
 
     private static func ofNode(at address: StatusAddress) -> [Finding] {
         if let progress = JoinProgress(at: address) {
+            if let reason = progress.keptOut {
+                return [.bad("\(address.node): \(reason)", fix: NodeProblem.keptOutAdvice)]
+            }
             return [.bad("\(address.node): The node is joining: \(progress)", fix: "Start the missing nodes.")]
         }
         // The finding below reports the failure.

@@ -105,7 +105,27 @@ extension NodeReport {
                 index in
                 groups[index].log.map { Double($0.bytes) }
             },
-        ] + actorMetrics
+        ] + exclusionMetrics + actorMetrics
+    }
+
+    private var exclusionMetrics: [MetricFamily] {
+        let reasons = ExclusionHistory.Reason.allCases
+        let reason: MetricFamily.Label = ("reason", reasons.map(\.rawValue))
+        return [
+            family("lockstep_exclusions_total", "The other members that views have left out.", by: reason) {
+                Double(exclusions.counts[reasons[$0], default: 0])
+            },
+            single(
+                "lockstep_returns_total", "The excluded members that have joined again.", Double(exclusions.returns)),
+            single(
+                "lockstep_kept_out", "1 if this node is in quarantine, or has failed its probation.", isKeptOut ? 1 : 0),
+            single(
+                "lockstep_quarantined_nodes", "The other nodes that have not returned from a quarantine.",
+                Double(quarantines.count)),
+            single(
+                "lockstep_slow_members", "The members of the view that a majority finds slow.",
+                Double(slowMembers.count)),
+        ]
     }
 
     /// The gauges of the actors. Groups of one type of actor share their families.

@@ -138,14 +138,20 @@ function slowMembers(status) {
   }));
 }
 
+const causes = { died: "Died", silent: "Fell silent", slow: "Was demoted as slow" };
+
 // Returns a sentence for each member that has failed lately and is not back, by name.
 function lostMembers(status) {
   const lost = new Map();
   for (const { view, time, reason } of status.views.filter(({ time }) => status.time - time < lostSeconds)) {
-    for (const [, names, cause] of reason.matchAll(/without (.+?) \((left|died|silent)\)/g)) {
-      const text = `${cause === "died" ? "Died" : "Fell silent"} at ${clock(new Date(time * 1000))} (view ${view}).`;
+    for (const [, names, cause] of reason.matchAll(/without (.+?) \((left|died|silent|slow)\)/g)) {
+      const text = `${causes[cause]} at ${clock(new Date(time * 1000))} (view ${view}).`;
       for (const name of names.split(", ")) cause === "left" ? lost.delete(name) : lost.set(name, text);
     }
+  }
+  for (const { name, reason, seconds } of status.quarantines ?? []) {
+    const wait = seconds > 0 ? `In quarantine for another ${duration(seconds)}.` : "Has not passed its probation yet.";
+    lost.set(name, `${lost.get(name) ?? `${causes[reason]}.`} ${wait}`);
   }
   for (const { name } of status.members) lost.delete(name);
   return lost;
@@ -158,6 +164,7 @@ function verdict(status) {
   if (isPaused) return ["", "Paused"];
   if (failure) return ["failure", `No answer from ${status?.node ?? "the node"}`];
   if (!status) return ["", "Connecting"];
+  if (status.isKeptOut) return ["failure", `${status.node} is kept out`];
   if (status.state === "joining") return ["warning", `${status.node} is joining`];
   if (status.state !== "member") return ["failure", `${status.node} is out of the cluster`];
   if (!status.hearsMajority) return ["failure", "No majority"];

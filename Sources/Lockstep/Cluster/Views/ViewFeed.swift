@@ -5,6 +5,8 @@ final class ViewFeed: Sendable {
     /// The limit of unread views; a watcher that is further behind misses the oldest.
     private static let unreadMax = 1024
 
+    /// The exclusions that all incarnations of the node have seen.
+    let exclusions = Mutex(ExclusionHistory())
     private let state: Mutex<State>
 
     private struct State {

@@ -38,7 +38,7 @@ public final class Node: Sendable {
     ///
     /// - Parameters:
     ///   - configuration: The cluster's name, this node's, and how many are expected.
-    ///   - logger: Receives membership events, at `info` and below. A slow handler does not delay the node.
+    ///   - logger: Receives membership events; exclusions and returns are warnings. A slow handler does not delay the node.
     ///   - progress: Called when the nodes that this one waits for change. It runs on the joining thread, and must not block.
     /// - Throws: ``LockstepError``, whose message says how to mend it, or `CancellationError`.
     public static func join(
@@ -272,7 +272,7 @@ public final class Node: Sendable {
     /// second signal ends the process at once.
     ///
     /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``
-    ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck or
+    ///   if the others went on without it and it may not rejoin, or ``LockstepError/Code/notMember`` if its own thread was stuck or
     ///   the time to leave ran out.
     public func run() async throws {
         lifecycle.incarnation.hosting.noteRunning()
@@ -287,7 +287,10 @@ public final class Node: Sendable {
         }
         if let shutdown = LinkedModules.shutdown { await shutdown.cancelWhenShuttingDown(stay) } else { await stay() }
         await leave(within: configuration.leaveTimeout)
-        if let failure = await lifecycle.incarnation.failure { throw failure }
+        guard let failure = await lifecycle.incarnation.failure else { return }
+        // A node that would have joined again has ended only because it was asked to.
+        let wasRejoining = failure.code == .excluded && !failure.isFinal
+        if !wasRejoining { throw failure }
     }
 }
 

@@ -151,13 +151,15 @@ final class NodeLifecycle: Sendable {
     }
 
     /// Returns true if an incarnation was excluded, and the next one has begun within the time that a join may take.
+    /// The time for which the members keep this node out does not count.
     private func isSucceeded(_ former: Incarnation) async -> Bool {
         guard configuration.rejoin == .automatically, await former.membership.ending?.code == .excluded else {
             return false
         }
-        let deadline = configuration.joinTimeout.deadline
+        var deadline = configuration.joinTimeout.deadline
         while incarnation === former, !state.withLock(\.isLeaving), now() < deadline {
             guard await sleepUnlessCancelled(for: .milliseconds(10)) else { break }
+            if monitor.keptOut != nil { deadline = configuration.joinTimeout.deadline }
         }
         return incarnation !== former
     }
@@ -217,6 +219,9 @@ final class NodeLifecycle: Sendable {
             await incarnation.leave(because: ending)
             state.withLock { $0.hosted.removeAll(where: \.channel.isDeleted) }
             guard let next = await comeBack() else { return }
+            logger.warning(
+                "this node has returned to the cluster",
+                metadata: ["view": "\(next.membership.view.number)", "was out because": "\(ending.message)"])
             guard await move(to: next) else { return await next.leave() }
         }
     }
@@ -234,6 +239,7 @@ final class NodeLifecycle: Sendable {
             } catch is CancellationError {
                 return nil
             } catch {
+                monitor.noteJoinFailure(error)
                 logger.error("this node has not come back yet", metadata: ["reason": "\(error)"])
                 // A node that has only waited in vain must be there when the others come.
                 if (error as? LockstepError)?.code != .joinTimedOut { await sleepUnlessCancelled(for: Self.pause) }

@@ -12,6 +12,10 @@ package actor NodeMonitor {
     private struct Subject {
         var incarnation: Incarnation?
         var progress: JoinProgress?
+        /// The error of the last attempt to rejoin.
+        var joinFailure: String?
+        /// The ports for clients that an outage has closed.
+        var closedPorts: [NodeAddress] = []
         var isLeaving = false
         var port: (any MonitoringPort)?
         var services: [HostServer.Service] = []
@@ -41,9 +45,37 @@ package actor NodeMonitor {
 
     nonisolated var address: NodeAddress? { subject.withLock { $0.port?.address } }
 
-    nonisolated func note(_ progress: JoinProgress) { subject.withLock { $0.progress = progress } }
+    nonisolated func note(_ progress: JoinProgress) {
+        subject.withLock {
+            $0.progress = progress
+            $0.joinFailure = nil
+        }
+    }
 
-    nonisolated func follow(_ incarnation: Incarnation) { subject.withLock { $0.incarnation = incarnation } }
+    nonisolated func noteJoinFailure(_ error: any Error) {
+        subject.withLock {
+            $0.progress = nil
+            $0.joinFailure = (error as? LockstepError)?.message ?? "\(error)"
+        }
+    }
+
+    nonisolated func notePort(_ address: NodeAddress, isClosed: Bool) {
+        subject.withLock { subject in
+            subject.closedPorts.removeAll { $0 == address }
+            if isClosed { subject.closedPorts.append(address) }
+        }
+    }
+
+    /// The reason why the members do not admit this node yet: its quarantine, or its failed probation.
+    nonisolated var keptOut: String? { subject.withLock { $0.progress?.keptOut } }
+
+    nonisolated func follow(_ incarnation: Incarnation) {
+        subject.withLock {
+            $0.incarnation = incarnation
+            $0.progress = nil
+            $0.joinFailure = nil
+        }
+    }
 
     nonisolated func follow(_ services: [HostServer.Service]) { subject.withLock { $0.services = services } }
 
@@ -59,13 +91,18 @@ package actor NodeMonitor {
     package nonisolated var readiness: (state: NodeReport.State, obstacle: String?) {
         let subject = subject.withLock { $0 }
         guard let ended = subject.incarnation?.membership.ended else {
+            if let keptOut = subject.progress?.keptOut { return (.joining, keptOut) }
             return (.joining, "The node is joining its cluster" + (subject.progress.map { ": \($0)" } ?? "."))
         }
         // The reply never fails: the reason is its value.
         guard ended.isAnswered, let ending = try? ended.outcome(as: LockstepError.self) else {
             return (.member, subject.isLeaving ? "The node is leaving its cluster." : nil)
         }
-        return (ending.code == .excluded && configuration.rejoin == .automatically ? .joining : .out, ending.message)
+        guard ending.code == .excluded, configuration.rejoin == .automatically else { return (.out, ending.message) }
+        if let failure = subject.joinFailure {
+            return (.joining, "\(ending.message) The last attempt has failed: \(failure)")
+        }
+        return (.joining, subject.progress?.keptOut ?? ending.message)
     }
 
     // MARK: - Reports
@@ -88,6 +125,11 @@ package actor NodeMonitor {
         (report.state, report.obstacle) = readiness
         report.isLeaving = subject.withLock { $0.isLeaving }
         report.seeds = configuration.seeds
+        report.isKeptOut = keptOut != nil
+        report.closedPort = subject.withLock { $0.closedPorts.first }
+        if let incarnation = subject.withLock({ $0.incarnation }) {
+            report.exclusions = incarnation.membership.feed.exclusions.withLock { $0 }
+        }
         report.readProcess()
         let (services, connections) = subject.withLock { ($0.services, $0.port?.connections) }
         report.add(services.map(\.use))
@@ -118,6 +160,8 @@ package actor NodeMonitor {
 
 extension Incarnation {
     fileprivate func read(into report: inout NodeReport) async {
+        // Before the survey, which would miss a group that is hosted meanwhile.
+        let hostingObstacle = hosting.obstacle
         await survey.read(registry, into: &report)
         let (view, region) = (membership.view, membership.resources.region)
         report.view = view.number
@@ -127,7 +171,11 @@ extension Incarnation {
         (report.silent, report.hearsMajority) = await (membership.silentMembers, membership.asking == nil)
         report.tolerance = survey.catalogue?.tolerance(in: view, without: report.silent)
         report.wrongClocks = await membership.wrongClocks.values.sorted { $0.member < $1.member }
-        if report.pollers[0].isWedged, registry.pollers.lease.age > 1_000_000_000 {
+        report.quarantines = await membership.quarantines
+        report.slowMembers = await membership.slowMembers
+        let isStopped = report.pollers[0].isWedged || !report.hearsMajority
+        let patience = report.hearsMajority ? NodeReport.commonPauseMax : .seconds(1)
+        if isStopped, registry.pollers.lease.age > patience.nanoseconds {
             report.obstacle =
                 "The members have not agreed on a view after view \(view.number): a majority may be unreachable."
         } else if report.groups.isEmpty, view.me.role.hosts {
@@ -135,7 +183,8 @@ extension Incarnation {
             report.obstacle = report.obstacle ?? "The node hosts no group yet."
         }
         report.mirror = mirrorService.withLock(\.self)?.status
-        report.obstacle = report.obstacle ?? report.mirror?.refusal ?? hosting.obstacle
+        report.obstacle = report.obstacle ?? report.mirror?.refusal ?? hostingObstacle
+        if report.obstacle == nil { report.obstacle = registry.pollers.log?.stall }
         if case .tls(let credentials)? = membership.rendezvous.network?.endpoint.caller.security {
             report.certificateExpiry = credentials.validUntil
         }

@@ -95,7 +95,9 @@ extension Membership {
         exchange.close()
         handedOver.succeed(())
         guard installed != nil else { return joined.fail(error) }
-        logger.info("this node is out of the cluster", metadata: ["reason": "\(error.message)"])
+        logger.log(
+            level: error.code == .excluded ? .warning : .info, "this node is out of the cluster",
+            metadata: ["reason": "\(error.message)"])
         // An excluded member delivers nothing more: only the others know the trims.
         resources.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
         if error.isFinal { feed.end() }

@@ -1,6 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 import Logging
+import Synchronization
 
 // Carries out the decisions of the machine.
 extension Membership {
@@ -66,7 +67,7 @@ extension Membership {
         majority.continuation.yield(isHeard)
         asking.take()?.cancel()
         rendezvous.seeds?.tell(.majority(isHeard, resources.pollers.stake))
-        guard !isHeard else { return logger.info("a majority of the view is heard again") }
+        guard !isHeard else { return logger.notice("a majority of the view is heard again") }
         logger.error(
             """
             less than a majority of the view is heard: nothing new is delivered until that changes. \(OutageAdvice.text)
@@ -110,6 +111,7 @@ extension Membership {
             memories[member.peer] = try mirrors[member.incarnation] ?? UnreachedMemory(size: member.node.regionSize)
         }
         let members = Set(view.members.map(\.incarnation))
+        feed.exclusions.withLock { [logger] in $0.note(view, logger: logger) }
         exchange.keep(only: members)
         resources.calls.keep(only: members)
         if installed != nil, let installation {

@@ -159,6 +159,11 @@ final class GroupSurvey: Sendable {
         let waitsForRollout =
             [.waiting, .recovering, .suspended].contains(groupState)
             && catalogue.isInRollout(engine.value.group, in: loop.view)
+        let isVoting =
+            groupState == .suspended
+            && catalogue.isInterruptedByVote(
+                engine.value.group, in: loop.view, isLive: engine.value.durable?.isLive == true)
+        let voteView = isVoting ? loop.view.number : nil
         let delayedBy = engine.value.isActive && !engine.value.hasFailed ? engine.value.slowMembers(at: now()) : []
         let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
         let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
@@ -170,6 +175,7 @@ final class GroupSurvey: Sendable {
             state.fresh.append(shard)
             if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
             state.groups[shard]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
+            state.groups[shard]?.noteVote(in: voteView, at: now())
             if !delayedBy.isEmpty { state.delayed.append(shard) }
             state.pollers[poller.index].resources.keepFullest(early, of: name)
             state.pollers[poller.index].resources.keepFullest(backlog, of: name)

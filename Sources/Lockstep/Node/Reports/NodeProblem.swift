@@ -17,6 +17,12 @@ public struct NodeProblem: Sendable, Hashable, Codable {
     /// The next step for an operator, as a sentence.
     public let advice: String
 
+    /// The next step for a node that is in quarantine, or has failed its probation.
+    package static let keptOutAdvice = """
+        Check the disk, the network and the processor quota of that node. It returns by itself, and a restart does not shorten the \
+        wait: see docs/operating/slow-members.md.
+        """
+
     /// Asks a node of this host and user; it blocks until there is an answer.
     package static func all(at address: StatusAddress) throws(LockstepError) -> [NodeProblem] {
         do {
@@ -34,7 +40,8 @@ struct Diagnosis {
     init(_ report: NodeReport, since earlier: NodeReport?) {
         checkSilence(report)
         checkNode(report)
-        for group in report.groups { check(group, on: report.pollers[group.poller]) }
+        for group in report.groups { check(group, on: report.pollers[group.poller], at: report.takenAt) }
+        checkDemotions(report)
         checkMembers(report)
         if let mirror = report.mirror { check(mirror) }
         for use in report.resources where use.fraction >= 0.9 { check(use) }
@@ -70,10 +77,16 @@ struct Diagnosis {
     }
 
     private mutating func checkNode(_ report: NodeReport) {
-        if let obstacle = report.obstacle {
+        if let obstacle = report.obstacle, report.isKeptOut {
+            add(.failure, .node, obstacle, NodeProblem.keptOutAdvice)
+        } else if let obstacle = report.obstacle {
             add(
                 .failure, .node, obstacle,
                 "If this lasts, read the node's log, and check that it reaches the other members.")
+        } else if let port = report.closedPort {
+            add(
+                .failure, .node, "The port \(port) is not open again yet.",
+                "The port opens when the node has the state of its groups. If this lasts, read the node's log.")
         }
         for (index, poller) in report.pollers.enumerated() where poller.isStuck {
             add(
@@ -97,7 +110,7 @@ struct Diagnosis {
         for clock in report.wrongClocks { add(.warning, .clock, clock.text, WrongClock.advice) }
     }
 
-    private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport) {
+    private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport, at time: Int64) {
         if let divergence = group.replica.divergence {
             add(
                 divergence.isRepaired ? .warning : .failure, .group, "In the group \"\(group.name)\", \(divergence).",
@@ -105,7 +118,9 @@ struct Diagnosis {
             )
         }
         if let obstacle = group.obstacle {
-            let passes = [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout
+            let passes =
+                [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout
+                || group.isInShortVote(at: time)
             add(
                 passes ? .warning : .failure, .group, obstacle,
                 "`lockstep status` shows its replicas and their progress.")
@@ -117,8 +132,25 @@ struct Diagnosis {
         }
     }
 
+    private mutating func checkDemotions(_ report: NodeReport) {
+        for quarantine in report.quarantines {
+            let seconds = Int((quarantine.remaining / .seconds(1)).rounded(.up))
+            let wait = seconds > 0 ? "stays in quarantine for \(seconds) s" : "has not passed its probation yet"
+            add(
+                .warning, .member,
+                "The node \"\(quarantine.node)\" was left out as \(quarantine.reason.rawValue), and \(wait).",
+                "Start that node if it is down. \(NodeProblem.keptOutAdvice)")
+        }
+        for name in report.slowMembers {
+            add(
+                .warning, .member, "A majority finds the member \"\(name)\" slow, and it is still in the view.",
+                "A member is demoted only if the cluster can spare it. Start the missing nodes, or fix the slow member: see docs/operating/slow-members.md."
+            )
+        }
+    }
+
     private mutating func checkMembers(_ report: NodeReport) {
-        if report.state == .member, report.members.count < report.expected {
+        if report.state == .member, report.members.count + report.quarantines.count < report.expected {
             add(
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
                 "Start the missing nodes: `lockstep status` shows why they are gone.")

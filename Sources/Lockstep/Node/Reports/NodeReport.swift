@@ -36,6 +36,10 @@ public struct NodeReport: Sendable {
         public internal(set) var spareBytes = 0
     }
 
+    /// The time for which a node stays ready during a view change or a vote. All members pause together then, so callers have no better
+    /// node to go to.
+    static let commonPauseMax = Duration.seconds(5)
+
     /// The name of the cluster.
     public let cluster: String
     /// The name of the node.
@@ -50,6 +54,16 @@ public struct NodeReport: Sendable {
     public internal(set) var isLeaving = false
     /// The reason why the node takes no calls in any group.
     var obstacle: String?
+    /// A port for clients that the node has closed in an outage, and has not opened again.
+    var closedPort: NodeAddress?
+    /// True while this node is in quarantine, or has failed its probation. ``notReady`` has the reason.
+    public internal(set) var isKeptOut = false
+    /// The other nodes that were put in quarantine, and have not returned.
+    public internal(set) var quarantines: [Quarantine] = []
+    /// The names of the members that a majority finds slow, and that are still in the view.
+    public internal(set) var slowMembers: [String] = []
+    /// The exclusions and the returns of other members that this node has seen since it started.
+    package internal(set) var exclusions = ExclusionHistory()
     /// The number of the view; nil unless the node is a member.
     public internal(set) var view: UInt64?
     /// The members of the view, in rank order.
@@ -92,8 +106,10 @@ public struct NodeReport: Sendable {
 
     /// The reason why callers should use another node; nil if this node is ready.
     public var notReady: String? {
-        obstacle ?? pollers.firstIndex(where: \.isStuck).map { "Poller \($0) does not answer." }
-            ?? groups.first { !$0.state.isReady && !$0.waitsForRollout }?.obstacle
+        if let obstacle { return obstacle }
+        if let poller = pollers.firstIndex(where: \.isStuck) { return "Poller \(poller) does not answer." }
+        let group = groups.first { !$0.state.isReady && !$0.waitsForRollout && !$0.isInShortVote(at: takenAt) }
+        return group?.obstacle ?? closedPort.map { "The port \($0) is not open again yet." }
     }
 
     /// The locks, semaphores and elections that are held.

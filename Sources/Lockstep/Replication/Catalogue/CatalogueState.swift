@@ -320,6 +320,17 @@ package struct CatalogueState: Codable, Sendable {
         return entry.suspension ?? entry.durable?.suspension
     }
 
+    /// Returns true if a durable group waits only for a vote on new holders, and this node is a spare or was a holder before the vote.
+    ///
+    /// - Parameter isLive: True if this node's replica has loaded its state.
+    func isInterruptedByVote(_ group: GroupID, in view: View, isLive: Bool) -> Bool {
+        guard let entry = groups[group.name], entry.disputed == nil, entry.suspension == nil else { return false }
+        guard let durable = entry.durable, durable.stage == .voting, durable.vote.sets.count > 1 else { return false }
+        if entry.hosts[view.me.incarnation]?.status == .spare { return true }
+        guard isLive, let directory = durable.directory(of: view.me.incarnation) else { return false }
+        return durable.vote.sets[0].holders[directory] != nil
+    }
+
     /// Returns the record of a group's audit; nil if no member hosts the group.
     func audit(of group: GroupID) -> AuditRecord? { groups[group.name]?.audit }
 

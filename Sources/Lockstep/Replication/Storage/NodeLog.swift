@@ -28,6 +28,8 @@ package final class NodeLog: Sendable {
     /// The number of loaded groups, and the bytes that their next snapshots are expected to write.
     private let snapshotCosts = Mutex((groups: 0, bytes: 0))
     private let state = Mutex(State())
+    /// The last turn of the writing thread that has lasted for `diskTimeout`.
+    private let stalledTurn = Atomic<Int>(-1)
     private let sleeper = Sleeper()
     private let closed = PendingReply(onCancel: .waitsOn)
 
@@ -118,6 +120,12 @@ package final class NodeLog: Sendable {
 
     /// The reason why nothing is written any more; nil until then.
     package var ending: LockstepError? { state.withLock(\.ending) }
+
+    /// A sentence about the present write if that has lasted for `diskTimeout`; otherwise nil.
+    var stall: String? {
+        guard state.withLock({ $0.turns }) == stalledTurn.load(ordering: .relaxed) else { return nil }
+        return "A write to \"\(store.disk.path)\" has not ended within `diskTimeout` (\(configuration.diskTimeout))."
+    }
 
     /// The logs of the hosted groups.
     subscript(group: GroupID) -> GroupLog? {
@@ -348,6 +356,7 @@ package final class NodeLog: Sendable {
             // An idle writer checks its files too.
             if isAsleep, store.disk.isExposed { sleeper.wake() }
             (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
+            if looks >= 4 { stalledTurn.store(turn, ordering: .relaxed) }
             let isAwaited =
                 sessions.contains(where: \.isBehind) || groups.values.contains { $0.owesVote.load(ordering: .relaxed) }
             guard looks >= 4, isAwaited else { continue }
