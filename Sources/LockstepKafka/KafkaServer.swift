@@ -12,11 +12,13 @@ import NIOCore
 /// await server.close()
 /// ```
 ///
+/// While the node cannot serve, as in a quarantine, the server closes its port and its connections.
+///
 /// Every member but witnesses starts a server, because the servers form a group in which they learn each other's addresses.
 public final class KafkaServer: Sendable {
     /// The address at which the server listens.
     public let address: NodeAddress
-    private let port: any Channel
+    private let port: ClientPort
     private let broker: Broker
     private let tasks: [Task<Void, Never>]
 
@@ -34,7 +36,12 @@ public final class KafkaServer: Sendable {
         try configuration.check()
         let broker = try await Broker(streams, on: node, configuration, partitions: partitions)
         try await broker.waitUntilServing()
-        (port, address) = try await configuration.open(for: node, on: Broker.loop.eventLoop) { try broker.accept($0) }
+        port = try await ClientPort(configuration, of: node, on: Broker.loop.eventLoop) { channel in
+            try broker.accept(channel)
+        } dismiss: { _ in
+            await broker.dismissClients()
+        }
+        address = port.address
         let announced = configuration.announced(address, of: node)
         self.broker = broker
         tasks = [
@@ -56,8 +63,7 @@ public final class KafkaServer: Sendable {
 
 extension KafkaServer: LeaveAware {
     package func prepareToLeave() async {
-        // This fails only if the port is closed already.
-        try? await port.close()
+        await port.close()
         broker.connections.stopAll()
         await broker.node.waitForAnswers { self.broker.connections.isEmpty }
     }

@@ -12,11 +12,13 @@ import NIOCore
 /// await server.close()
 /// ```
 ///
+/// While the node cannot serve, as in a quarantine, the server closes its port and its connections.
+///
 /// Every member but witnesses starts a server, because the servers form a group for publishing and for waking blocked clients.
 public final class RedisServer: Sendable {
     /// The address at which the server listens.
     public let address: NodeAddress
-    private let port: any Channel
+    private let port: ClientPort
     private let server: Server
 
     /// Starts a server, which serves until ``close()``. The port opens when the node has loaded its replicas.
@@ -30,9 +32,12 @@ public final class RedisServer: Sendable {
         try configuration.check()
         let server = try await Server(namespace, on: node, configuration)
         try await server.waitUntilLoaded(namespace)
-        (port, address) = try await configuration.open(for: node, on: RedisLoop.eventLoop) { channel in
+        port = try await ClientPort(configuration, of: node, on: RedisLoop.eventLoop) { channel in
             try RedisLoop.assumeIsolated { try server.accept(channel) }
+        } dismiss: { reason in
+            await server.dismissClients(because: reason)
         }
+        address = port.address
         self.server = server
         await server.begin(at: address)
         node.beforeLeaving(waitFor: self)
@@ -49,8 +54,7 @@ public final class RedisServer: Sendable {
 
 extension RedisServer: LeaveAware {
     package func prepareToLeave() async {
-        // This fails only if the port is closed already.
-        try? await port.close()
+        await port.close()
         await server.finishCommands()
     }
 }

@@ -67,6 +67,14 @@ final class Server {
         broadcaster.releaseReceipts()
     }
 
+    /// Closes all connections in an outage. Each command that waits for the cluster first gets its error.
+    func dismissClients(because reason: String) async {
+        for session in sessions.values { session.connection.stopReading() }
+        broadcaster.releaseReceipts()
+        await node.waitForAnswers(within: ClientPort.answerTime) { await self.sessions.isEmpty }
+        for session in sessions.values { session.abandon(because: reason) }
+    }
+
     func end() {
         housekeeping?.cancel()
         for session in sessions.values { session.connection.close() }

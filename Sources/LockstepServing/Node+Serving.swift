@@ -2,9 +2,10 @@ import Glibc
 import Lockstep
 
 extension Node {
-    /// Waits until a server that stops has answered its clients. It has the same share of `leaveTimeout` as the node's own calls.
-    package func waitForAnswers(until isDone: @escaping @Sendable () async -> Bool) async {
-        let deadline = ContinuousClock.now + configuration.leaveTimeout / 5
+    /// Waits until a server that stops has answered its clients. By default it has the same share of `leaveTimeout` as the node's own calls.
+    package func waitForAnswers(within time: Duration? = nil, until isDone: @escaping @Sendable () async -> Bool) async
+    {
+        let deadline = ContinuousClock.now + (time ?? configuration.leaveTimeout / 5)
         // A task of its own, because a program may stop its server by cancelling a task. Only a cancelled sleep throws.
         await Task {
             while await !isDone(), ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(5)) }

@@ -67,10 +67,12 @@ public struct PortConfiguration: Sendable {
             announcedHost ?? (isWildcard ? node.configuration.listen?.host ?? "" : address.host), port: address.port)
     }
 
-    /// Opens the port, and returns it with its address. `accept` runs on the event loop for each new connection.
-    package func open(for node: Node, on loop: any EventLoop, accept: @escaping @Sendable (any Channel) throws -> Void)
-        async throws
-        -> (any Channel, NodeAddress)
+    /// A function that opens a socket at an address, and returns the socket with its actual address.
+    typealias Listen = @Sendable (NodeAddress) async throws -> (any Channel, NodeAddress)
+
+    /// Reads the credentials, and returns the function that opens the port. `accept` runs on the event loop for each new connection.
+    func listening(for node: Node, on loop: any EventLoop, accept: @escaping @Sendable (any Channel) throws -> Void)
+        throws -> Listen
     {
         let credentials = try tls.map { [logger = node.logger] certificateFile, keyFile in
             try RenewingCredentials([certificateFile, keyFile], logger: logger) { () throws(LockstepError) in
@@ -78,6 +80,19 @@ public struct PortConfiguration: Sendable {
             }
         }
         credentials?.watch(every: .seconds(1))
+        return { address in
+            try await self.open(at: address, on: loop) { channel in
+                try (credentials?.current as? PortCredentials)?.encrypt(channel)
+                try accept(channel)
+            }
+        }
+    }
+
+    private func open(
+        at address: NodeAddress, on loop: any EventLoop, accept: @escaping @Sendable (any Channel) throws -> Void
+    )
+        async throws -> (any Channel, NodeAddress)
+    {
         let count = NIOLoopBoundBox.makeBoxSendingValue(0, eventLoop: loop)
         let bootstrap = ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 1024)
@@ -89,19 +104,18 @@ public struct PortConfiguration: Sendable {
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 3)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
         do {
-            return try await bootstrap.listen(at: listen) { channel in
+            return try await bootstrap.listen(at: address) { channel in
                 // A refused client keeps its socket until it has read the reason. Such sockets must not take the descriptors of the log.
                 guard count.value - Self.refusedMax < connectionsMax else { throw ChannelError.ioOnClosedChannel }
                 count.value += 1
                 channel.closeFuture.whenComplete { _ in count.value -= 1 }
-                try (credentials?.current as? PortCredentials)?.encrypt(channel)
                 try accept(channel)
             }
         } catch let error where !(error is CancellationError) {
             let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             throw LockstepError(
                 .invalidConfiguration,
-                "The store cannot listen at \(listen): \(reason). Choose another address or port.")
+                "The store cannot listen at \(address): \(reason). Choose another address or port.")
         }
     }
 }

@@ -444,6 +444,30 @@ struct FailoverTests {
         }
     }
 
+    @Test(
+        "A node that stays cut off answers its commands with errors, closes its port, and opens it before it is ready")
+    func longOutage() async throws {
+        try await withDurableStore { cluster, store in
+            let node = try cluster["a"]
+            let idle = try RedisClient(store.servers[0])
+            let held = try RedisClient(store.servers[0])
+            try await store.clients[0]("SET first 1")
+            try await cluster.partition(["a"])
+            await store.clients[0].send("INCR sent")
+            while node.timeSinceLeaseExpired < .seconds(1) { try await Task.sleep(for: .milliseconds(20)) }
+            #expect(try await held("INCR held").hasPrefix("-UNAVAILABLE"))
+            #expect(try await store.clients[0].reply().hasPrefix("-UN"))
+            #expect(throws: RedisClient.Closed.self) { try RedisClient(store.servers[0]) }
+            for client in [idle, held] { await #expect(throws: RedisClient.Closed.self) { try await client("PING") } }
+            #expect(await node.report().notReady != nil)
+            #expect(try await store.clients[1]("INCR first") == "2")
+            try await cluster.heal()
+            while await node.report().notReady != nil { try await Task.sleep(for: .milliseconds(5)) }
+            let later = try RedisClient(store.servers[0])
+            #expect(try await later("MGET first held") == "[2, nil]")
+        }
+    }
+
     @Test("A shard without replicas gives no CLUSTERDOWN, and the other shards go on")
     func lostShard() async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in

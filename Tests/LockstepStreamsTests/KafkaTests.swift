@@ -48,6 +48,13 @@ private final class KafkaClient: Sendable {
 
     deinit { close(file) }
 
+    /// False if the server's port was closed.
+    var isConnected: Bool {
+        var address = sockaddr()
+        var length = socklen_t(MemoryLayout<sockaddr>.size)
+        return getpeername(file, &address, &length) == 0
+    }
+
     /// Sends a request, and returns its response after the header; nil if the server closes the connection.
     func exchange(_ frame: [UInt8], isLast: Bool = false) async -> ByteReader? {
         let response: [UInt8]? = await withCheckedContinuation { [file] done in
@@ -247,6 +254,26 @@ struct KafkaTests {
             var answered = 0
             for producer in producers { answered += await producer.value }
             #expect(try await stream.offsets() == [0..<2 * answered])
+        }
+    }
+
+    @Test("A node that stays cut off closes its port, and opens it before it is ready")
+    func longOutage() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let nodes = try cluster.names.map { try cluster[$0] }
+            let streams = try await hostStreams(on: nodes)
+            let tasks = zip(streams, nodes).map { streams, node in
+                Task { try await KafkaServer(serving: streams, on: node, PortConfiguration(listen: "127.0.0.1:0")) }
+            }
+            let servers = [try await tasks[0].value, try await tasks[1].value, try await tasks[2].value]
+            defer { Task { for server in servers { await server.close() } } }
+            _ = try await streams[0].stream("a", of: Int.self)
+            try await cluster.partition(["c"])
+            while KafkaClient(servers[2]).isConnected { try await Task.sleep(for: .milliseconds(100)) }
+            #expect(try await KafkaClient(servers[0]).produce(batch()) == "0")
+            try await cluster.heal()
+            while await nodes[2].report().notReady != nil { try await Task.sleep(for: .milliseconds(5)) }
+            #expect(try await KafkaClient(servers[2]).produce(batch()) == "2")
         }
     }
 

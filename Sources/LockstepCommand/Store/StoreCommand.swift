@@ -207,9 +207,12 @@ struct StoreCommand: AsyncParsableCommand {
         let further = kafka.map { " and Kafka clients at \($0.address)" } ?? ""
         Terminal.writeLine(
             "\(configuration.name) \(LocalStore.readyText) \(redis.address)\(further) (process \(getpid())).")
-        try await node.run()
+        // The connections are closed after an error too, because a process with a frozen disk cannot end.
+        var failure: (any Error)?
+        do { try await node.run() } catch { failure = error }
         await redis.close()
         await kafka?.close()
+        if let failure { throw failure }
     }
 
     /// Hosts the groups for the locks, the teams and the pipelines of clients.

@@ -93,6 +93,13 @@ final class Broker: Sendable {
         } while (try? await Task.sleep(for: .milliseconds(250))) != nil
     }
 
+    /// Closes all connections in an outage, after the writes that have begun have had time for their errors.
+    func dismissClients() async {
+        connections.stopAll()
+        await node.waitForAnswers(within: ClientPort.answerTime) { self.connections.isEmpty }
+        connections.closeAll()
+    }
+
     func accept(_ channel: any Channel) throws {
         let connection = try Connection(channel, among: connections)
         Task(executorPreference: Self.loop) { await Session(connection, self).run() }

@@ -26,7 +26,11 @@ struct Caller: Sendable {
                     error.isTemporaryRefusal || isRepeatable && error.isUnavailable
                 else { throw error }
                 try await Task.sleep(for: .milliseconds(10))
-                if connection?.hasGivenUp(since: start, wasRefused: true) == true { throw CancellationError() }
+                if let connection, connection.hasGivenUp(since: start, wasRefused: true) {
+                    // If the server ends the connection, the client still waits for the reason.
+                    if connection.isStopping { throw error }
+                    throw CancellationError()
+                }
             } catch is CancellationError {
                 // Another client of the same batch has given up.
             }

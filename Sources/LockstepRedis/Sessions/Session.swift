@@ -33,6 +33,7 @@ final class Session {
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
     var skipsNextReply = false
+    @exclusivity(unchecked) private var isRunningCommand = false
 
     init(id: Int, _ connection: Connection, _ server: Server) {
         (self.id, self.connection, self.server, subscriber) = (
@@ -61,13 +62,25 @@ final class Session {
             let isSkipped = exchange(&skipsNextReply, with: false)
             if isSkipped { mute(true) }
             (lastActive, server.commandCount) = (.now(), server.commandCount + 1)
+            isRunningCommand = true
             await answering { try await handle(words) }
+            isRunningCommand = false
             if loginAlarm != nil, isAuthenticated { loginAlarm.take()?.cancel() }
             if isSkipped { mute(false) }
             if reply.bytes.count > 1 << 16 { connection.flush() }
         }
         await unsubscribeFromAll()
         await connection.finish()
+    }
+
+    /// Closes the connection without waiting for the outcome of the present command.
+    func abandon(because reason: String) {
+        if isRunningCommand {
+            reply.error(
+                CommandError(code: "UNKNOWN", "The command may have run, or may still run, at most once. \(reason)"))
+            connection.flush()
+        }
+        connection.close()
     }
 
     func mute(_ isMuted: Bool) {

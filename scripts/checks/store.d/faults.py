@@ -74,6 +74,8 @@ class Clients:
         self.history, self.pushed, self.faults = collections.defaultdict(list), [], []
         # For each node, the number of times that it was killed.
         self.deaths = [0, 0, 0]
+        # The nodes that were stopped or cut off since they last served. A quarantine closes their connections.
+        self.silenced = set()
 
     def run(self, node, step):
         while self.is_running:
@@ -83,7 +85,7 @@ class Clients:
                 while self.is_running:
                     step(connection)
             except OSError as error:
-                if connection and deaths == self.deaths[node] and deaths % 2 == 0:
+                if connection and deaths == self.deaths[node] and deaths % 2 == 0 and node not in self.silenced:
                     self.faults.append(f"node {node} has lost a connection although it was not killed: {error}")
                 time.sleep(0.05)
             except Exception:
@@ -156,6 +158,8 @@ def disturb(store, clients, draw, has_shards):
     for victim in victims:
         clients.deaths[victim] += 1
     store.kill(*victims)
+    if fault in ("stop", "cut"):
+        clients.silenced.add(node)
     for verb, number in ("add", signal.SIGSTOP), ("delete", signal.SIGCONT):
         if fault == "stop":
             store.processes[node].send_signal(number)
@@ -163,6 +167,7 @@ def disturb(store, clients, draw, has_shards):
             store.cut(node, verb)
         time.sleep(draw.uniform(0.05, 1) if verb == "add" else 0)
     store.start_all()
+    clients.silenced.clear()
     for victim in victims:
         clients.deaths[victim] += 1
     return fault
