@@ -51,6 +51,12 @@ package final class Mesh: Sendable {
         orders.give(.send(.post(kind: kind, bytes), descriptor, to: node))
     }
 
+    /// Sends up to 64 KiB of a large transfer, at a pace that does not delay heartbeats. Other messages may overtake it.
+    package func sendPaced(_ kind: UInt16, _ bytes: [UInt8], to node: UInt64) {
+        precondition(bytes.count <= ControlLimit.payloadBytesMax, "a message of the mesh has at most 64 KiB")
+        orders.give(.sendPaced(kind: kind, bytes, to: node))
+    }
+
     /// Ends a connection, after the messages already sent; the other side hears that this node has left.
     package func disconnect(_ node: UInt64) { orders.give(.disconnect(node)) }
 
@@ -72,6 +78,14 @@ package protocol MeshPort: Sendable {
 
     /// Sends a message to a node. Without a connection to it, nothing happens.
     func send(_ kind: UInt16, _ bytes: [UInt8], with descriptor: Descriptor?, to node: UInt64)
+
+    /// Sends a part of a large transfer. Such parts stay in order, and other messages may overtake them.
+    func sendPaced(_ kind: UInt16, _ bytes: [UInt8], to node: UInt64)
+}
+
+extension MeshPort {
+    /// Sends the part at once, as suits a mesh without a real network.
+    package func sendPaced(_ kind: UInt16, _ bytes: [UInt8], to node: UInt64) { send(kind, bytes, with: nil, to: node) }
 }
 
 extension Mesh: MeshPort {}

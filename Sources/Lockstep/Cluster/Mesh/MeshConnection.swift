@@ -19,6 +19,7 @@ final class MeshConnection: Connection<MeshMessage> {
     var reason = ""
     /// True once the node's memory is connected on all channels.
     var isWhole = false
+    var pacer = Pacer()
     var ending = GoneReason.died
 
     init(_ socket: any ControlSocket, called: MeshNode? = nil, branch: MeshBranch? = nil, _ plan: MeshPlan) {

@@ -1,3 +1,4 @@
+import CLockstep
 import LockstepFabric
 
 extension MeshLoop {
@@ -23,6 +24,12 @@ extension MeshLoop {
             plan.handler(.failed(node, .refused(sentence)))
         case (.post(let kind, let bytes), let node?) where connection.isWhole:
             plan.handler(.message(from: node.id, kind: kind, bytes, descriptor))
+        case (.paced(let kind, let bytes), let node?) where connection.isWhole:
+            plan.handler(.message(from: node.id, kind: kind, bytes, nil))
+            send(.arrived, on: connection)
+        case (.arrived, _?):
+            guard connection.pacer.confirm(at: lockstep_monotonic_ns()) else { throw .outOfTurn }
+            sendPaced(on: connection)
         case (.goodbye, _?):
             connection.ending = .left
             close(connection)

@@ -11,6 +11,7 @@ final class MeshLoop: SocketLoop {
         case closeIfBroken(UInt64)
         case redial(UInt64)
         case send(MeshMessage, Descriptor?, to: UInt64)
+        case sendPaced(kind: UInt16, [UInt8], to: UInt64)
         case disconnect(UInt64)
         case count(PendingReply)
         case close
@@ -53,6 +54,11 @@ final class MeshLoop: SocketLoop {
             // Before both sides know each other's memory, messages are not expected.
             guard let connection = connections.first(where: { $0.node?.id == id && $0.isWhole }) else { return }
             send(message, with: descriptor, on: connection)
+        case .sendPaced(let kind, let bytes, let id):
+            guard let connection = connections.first(where: { $0.node?.id == id && $0.isWhole }) else { return }
+            guard connection.socket?.isOnOneHost == false else { return send(.post(kind: kind, bytes), on: connection) }
+            guard connection.pacer.add(kind, bytes) else { return close(connection) }
+            sendPaced(on: connection)
         case .disconnect(let id):
             recalls.removeAll { $0.node.id == id }
             for connection in connections where connection.id == id {
@@ -67,6 +73,11 @@ final class MeshLoop: SocketLoop {
             for connection in connections { (connection.memory as? any StreamMemory)?.close() }
             sockets.close()
         }
+    }
+
+    /// Sends the messages for which the pacer of a connection has room.
+    func sendPaced(on connection: MeshConnection) {
+        while let message = connection.pacer.next(at: lockstep_monotonic_ns()) { send(message, on: connection) }
     }
 
     private var resources: [ResourceUse] {

@@ -18,6 +18,9 @@ enum MeshMessage: Equatable, Codable {
     case rdma([UInt8])
     /// RDMA does not connect the two nodes after all.
     case noRDMA(sentence: String)
+    /// A payload whose arrival the receiver confirms, for the sender's ``Pacer``; and the confirmation.
+    case paced(kind: UInt16, [UInt8])
+    case arrived
 }
 
 extension MeshMessage: ControlMessage {
@@ -32,7 +35,7 @@ extension MeshMessage: ControlMessage {
         case .hello(let cluster, let node): cluster.fitsName && node.isValid
         case .reject(_, let sentence), .noRDMA(let sentence): sentence.fitsSentence
         case .rdma(let offer): (1...ControlLimit.offerBytesMax).contains(offer.count)
-        case .goodbye, .post, .branch, .attached, .whole: true
+        case .goodbye, .post, .paced, .arrived, .branch, .attached, .whole: true
         }
     }
 }

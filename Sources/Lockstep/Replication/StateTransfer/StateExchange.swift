@@ -260,7 +260,10 @@ package final class StateExchange: Sendable {
         guard
             let outgoing = try? OutgoingState(
                 bytes: bytes, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
-                send: { [self] in mesh.send(.chunk(request: receiver.request, $0), to: receiver.node) }
+                send: { [self] chunk in
+                    let message = ClusterMessage.chunk(request: receiver.request, chunk)
+                    mesh.sendPaced(ClusterMessage.kind, message.bytes, to: receiver.node)
+                }
             )
         else {
             // There is no memory for it now.

@@ -1,0 +1,40 @@
+import Testing
+
+@testable import Lockstep
+
+@Suite("The pace of states between hosts")
+struct PacerTests {
+    @Test(
+        "A transfer uses most of a simulated link, and keeps its queue short enough for heartbeats",
+        arguments: [10, 20, 100, 1000] as [Int64], [100_000, 5_000_000] as [Int64])
+    func keepsTheQueueShort(megabits: Int64, roundTrip: Int64) {
+        let chunk = [UInt8](repeating: 0, count: 32 << 10)
+        let chunkTime = Int64(chunk.count) * 8000 / megabits
+        let count: Int64 = 2000
+        var pacer = Pacer()
+        for _ in 0..<count { _ = pacer.add(1, chunk) }
+        var time: Int64 = 0
+        var linkFreeAt: Int64 = 0
+        var longestQueue: Int64 = 0
+        var confirmations: [Int64] = []
+        for _ in 0..<count {
+            while pacer.next(at: time) != nil {
+                linkFreeAt = max(linkFreeAt, time) + chunkTime
+                longestQueue = max(longestQueue, linkFreeAt - time)
+                confirmations.append(linkFreeAt + roundTrip)
+            }
+            time = confirmations.removeFirst()
+            _ = pacer.confirm(at: time)
+        }
+        let leastTime = count * chunkTime
+        #expect(longestQueue < 60_000_000)
+        #expect(time < leastTime + leastTime / 4)
+    }
+
+    @Test("A confirmation without a message is refused")
+    func strayConfirmation() {
+        var pacer = Pacer()
+        let isAccepted = pacer.confirm(at: 1)
+        #expect(!isAccepted)
+    }
+}
