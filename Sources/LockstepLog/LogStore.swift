@@ -30,6 +30,25 @@ package final class LogStore: Sendable {
         /// The segment files that are free for another use.
         var spares: [String] = []
         var lastFile: Int
+        /// The ``Manifest/lastGroupNumber`` of the manifest.
+        var lastGroupNumber: UInt64
+        /// The files that the manifest may not name. The directory is searched for garbage when one of them has no pin.
+        var looseFiles: Set<String>
+
+        /// Takes over an amendment that is durable.
+        mutating func amend(with amendment: Manifest) {
+            for (group, history) in amendment.groups {
+                for extent in manifest.groups[group]?.extents ?? [] {
+                    let rest = liveBytes[extent.segment, default: 0] - extent.ownBytes
+                    liveBytes[extent.segment] = rest > 0 ? rest : nil
+                }
+                for extent in history.extents { liveBytes[extent.segment, default: 0] += extent.ownBytes }
+                looseFiles.formUnion(manifest.groups[group]?.files ?? [])
+                looseFiles.subtract(history.files)
+                lastGroupNumber = max(lastGroupNumber, history.number)
+            }
+            manifest.amend(with: amendment)
+        }
     }
 
     private final class Writer {
@@ -40,6 +59,8 @@ package final class LogStore: Sendable {
         let buffer = BlockBuffer()
         /// The files that the manifest named, and that were missing, when the directory was opened.
         let missing: Set<String>
+        /// The groups that have got records since the manifest was last written or amended.
+        var appendedGroups: Set<String> = []
 
         init(_ lock: any Sendable, _ manifests: ManifestFiles, missing: Set<String>) {
             (self.lock, self.manifests, self.missing) = (lock, manifests, missing)
@@ -68,13 +89,15 @@ package final class LogStore: Sendable {
                 try disk.open(name, forWriting: true, isDirect: false).sync()
             }
             try disk.sync()
+            manifests.noteSynced(files)
         }
         try manifest.readTail(on: disk)
         (self.disk, self.segmentBytes, damagedManifests) = (disk, segmentBytes, manifests.damaged)
         state = Mutex(
             State(
                 manifest: manifest, liveBytes: manifest.liveBytes,
-                lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0))
+                lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0,
+                lastGroupNumber: manifest.lastGroupNumber, looseFiles: Set(files).subtracting(manifest.files)))
         writer = lock.map { Writer($0, manifests, missing: manifest.files.subtracting(files)) }
     }
 
@@ -184,7 +207,9 @@ package final class LogStore: Sendable {
     func pinNewFile(_ prefix: String) -> Pin {
         state.withLock { state in
             state.lastFile += 1
-            return Pin(["\(prefix)\(state.lastFile)"], self, &state.pins)
+            let name = "\(prefix)\(state.lastFile)"
+            state.looseFiles.insert(name)
+            return Pin([name], self, &state.pins)
         }
     }
 
@@ -224,6 +249,7 @@ package final class LogStore: Sendable {
         try file.sync()
         // A write to a deleted file succeeds, and is lost with the process.
         guard file.isInPlace else { throw .replaced("\(disk.path)/\(tail.segment.file)") }
+        for (group, _) in records { writer.appendedGroups.insert(group) }
         let written = tail.offset..<tail.offset + writer.buffer.count
         let shares = Segment.shares(of: items, in: written.count)
         state.withLock { state in
@@ -243,7 +269,8 @@ package final class LogStore: Sendable {
         var manifest = manifest
         if let file = openWriter.tail, let tail = manifest.tail, tail.offset + size <= tail.size { return (file, tail) }
         try checkFiles()
-        if state.withLock({ $0.spares.isEmpty }) { try makeSpare() }
+        let hadSpare = state.withLock { !$0.spares.isEmpty }
+        if !hadSpare { try makeSpare() }
         let name = state.withLock { $0.spares.removeLast() }
         let segment = Segment(
             file: name, number: (manifest.tail?.segment.number ?? 0) + 1, directory: manifest.identity)
@@ -251,7 +278,7 @@ package final class LogStore: Sendable {
             try disk.open(name, forWriting: true, isDirect: true), Manifest.Tail(segment: segment, size: segmentBytes)
         )
         // The process that filled the file may have died before it was durable.
-        try file.sync()
+        if hadSpare { try file.sync() }
         manifest.tail = tail
         try save(manifest)
         openWriter.tail = file
@@ -262,8 +289,46 @@ package final class LogStore: Sendable {
     package typealias Change = (group: String, apply: @Sendable (inout GroupHistory) -> Void)
 
     /// Applies changes, all or none, and frees the files that are no longer needed.
+    ///
+    /// The cost depends on the groups that have changed, and not on the other groups. Changes without an effect write nothing.
     package func apply(_ changes: [Change]) throws(LogError) {
-        try change { for (group, apply) in changes { apply(&$0[creating: group]) } }
+        let writer = openWriter
+        let changed = changedHistories(after: changes)
+        if changed.isEmpty, writer.manifests.isWritten { return try collect() }
+        let amendment = makeAmendment(with: changed)
+        let isPartial = amendment.groups.count < manifest.groups.count
+        guard isPartial, writer.manifests.takesAmendment else { return try change { $0.amend(with: amendment) } }
+        try checkManifests()
+        try writer.manifests.amend(with: amendment)
+        writer.appendedGroups = []
+        state.withLock { $0.amend(with: amendment) }
+        try collect()
+    }
+
+    /// Returns the histories that some changes create or alter, by group.
+    private func changedHistories(after changes: [Change]) -> [String: GroupHistory] {
+        let former = manifest.groups
+        var lastNumber = state.withLock { $0.lastGroupNumber }
+        var histories: [String: GroupHistory] = [:]
+        for (group, apply) in changes {
+            var history = histories[group] ?? former[group] ?? GroupHistory(number: lastNumber + 1)
+            lastNumber = max(lastNumber, history.number)
+            apply(&history)
+            histories[group] = history
+        }
+        return histories.filter { $0.value != former[$0.key] }
+    }
+
+    /// Returns the amendment for some changed histories. It moves the tail, so it also has the groups with records before the tail.
+    private func makeAmendment(with changed: [String: GroupHistory]) -> Manifest {
+        let manifest = manifest
+        var amendment = Manifest(owner: manifest.owner, identity: manifest.identity)
+        amendment.tail = manifest.tail
+        amendment.groups = changed
+        for group in openWriter.appendedGroups where changed[group] == nil {
+            amendment.groups[group] = manifest.groups[group]
+        }
+        return amendment
     }
 
     /// Removes groups and records deletions, all or none, and frees the files that are no longer needed.
@@ -287,16 +352,23 @@ package final class LogStore: Sendable {
     package func checkFiles() throws(LogError) {
         guard disk.isExposed else { return }
         let writer = openWriter
-        guard (writer.lock as? any DiskFile)?.isInPlace != false else { throw .replaced(disk.path) }
+        try checkManifests()
         // Read before the list: another thread may add a spare.
         let (manifest, spares) = state.withLock { ($0.manifest, $0.spares) }
         // The list needs a descriptor, and a lack of those is no reason to end the node.
         guard let files = try? Set(disk.list()) else { return }
         let lost = manifest.files.union(spares).subtracting(files).subtracting(writer.missing)
         let tail = writer.tail?.isInPlace == false ? manifest.tail?.segment.file : nil
-        let name =
-            writer.manifests.findReplaced(among: files) ?? tail ?? lost.filter { $0 != manifest.damagedFile }.min()
+        let name = tail ?? lost.filter { $0 != manifest.damagedFile }.min()
         if let name { throw .replaced("\(disk.path)/\(name)") }
+    }
+
+    /// Throws if another program has deleted or replaced the directory or a copy of the manifest.
+    private func checkManifests() throws(LogError) {
+        guard disk.isExposed else { return }
+        let writer = openWriter
+        guard (writer.lock as? any DiskFile)?.isInPlace != false else { throw .replaced(disk.path) }
+        if let name = writer.manifests.findReplaced() { throw .replaced("\(disk.path)/\(name)") }
     }
 
     private func save(_ manifest: Manifest) throws(LogError) {
@@ -307,10 +379,23 @@ package final class LogStore: Sendable {
         }
         try openWriter.manifests.write(manifest)
         let liveBytes = manifest.liveBytes
-        state.withLock { ($0.manifest, $0.liveBytes) = (manifest, liveBytes) }
+        let released = self.manifest.files.subtracting(manifest.files)
+        openWriter.appendedGroups = []
+        state.withLock { state in
+            state.manifest = manifest
+            state.liveBytes = liveBytes
+            state.lastGroupNumber = manifest.lastGroupNumber
+            state.looseFiles.formUnion(released)
+        }
     }
 
     private func collect() throws(LogError) {
+        let mayHaveGarbage = state.withLock { state in
+            let unpinned = state.looseFiles.subtracting(state.pins.keys)
+            state.looseFiles.subtract(unpinned)
+            return !unpinned.isEmpty
+        }
+        guard mayHaveGarbage else { return }
         // Listed first: a file is pinned before it is created.
         let files = try disk.list()
         let needed = state.withLock { $0.manifest.files.union($0.pins.keys).union($0.spares) }

@@ -20,7 +20,7 @@ package struct DeletedHistory: Sendable, Hashable, Codable {
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
-    package static let format: UInt64 = 4
+    package static let format: UInt64 = 5
 
     package var owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
@@ -61,8 +61,17 @@ package struct Manifest: Sendable, Codable {
 
     /// The history of a group, which is created if it is missing.
     package subscript(creating group: String) -> GroupHistory {
-        get { groups[group] ?? GroupHistory(number: (groups.values.map(\.number).max() ?? 0) + 1) }
+        get { groups[group] ?? GroupHistory(number: lastGroupNumber + 1) }
         set { groups[group] = newValue }
+    }
+
+    /// The greatest number of a group; 0 if the directory has no group.
+    var lastGroupNumber: UInt64 { groups.values.map(\.number).max() ?? 0 }
+
+    /// Takes over the groups and the tail of an amendment, which is a manifest with only the groups that have changed.
+    mutating func amend(with amendment: Manifest) {
+        groups.merge(amendment.groups) { _, changed in changed }
+        tail = amendment.tail
     }
 
     /// The bytes of each segment that some group still needs.
@@ -106,82 +115,5 @@ package struct ManifestCoding: Sendable {
     package init(encode: @escaping @Sendable (Manifest) -> [UInt8], decode: @escaping @Sendable ([UInt8]) -> Manifest?)
     {
         (self.encode, self.decode) = (encode, decode)
-    }
-}
-
-/// The two files that hold the manifest. Both are written each time, in turn: neither a crash nor damage to one loses a change
-/// that was reported as durable.
-struct ManifestFiles {
-    private static let headerSize = 32
-
-    private let disk: any Disk
-    private let coding: ManifestCoding
-    /// The copy that was read comes last, since the other may be torn.
-    private(set) var names = ["manifest-a", "manifest-b"]
-    private(set) var damaged: [String] = []
-    private var revision: UInt64 = 0
-    private var hasSyncedNames = false
-    /// The checksum of the copies that this process has written last.
-    private var written: UInt64?
-
-    init(on disk: any Disk, _ coding: ManifestCoding) { (self.disk, self.coding) = (disk, coding) }
-
-    /// Returns the newest intact copy; nil if there is none.
-    mutating func read(among files: [String]) throws(LogError) -> Manifest? {
-        var newest: Manifest?
-        for name in names {
-            guard files.contains(name), let copy = try read(name) else {
-                damaged.append(name)
-                continue
-            }
-            if copy.revision > revision {
-                (newest, revision, names) = (copy.manifest, copy.revision, names.filter { $0 != name } + [name])
-            }
-        }
-        return newest
-    }
-
-    private func read(_ name: String) throws(LogError) -> (manifest: Manifest, revision: UInt64)? {
-        let buffer = BlockBuffer()
-        do {
-            try disk.open(name, forWriting: false, isDirect: false).read(0..<Int.max, into: buffer)
-        } catch {
-            guard case .damaged = error else { throw error }
-            return nil
-        }
-        guard buffer.count >= Self.headerSize, case let size = Int(clamping: buffer[word: 8]),
-            (Self.headerSize...buffer.count).contains(size), buffer[word: 0] == buffer.checksum(of: 8..<size)
-        else { return nil }
-        guard buffer[word: 16] <= Manifest.format else { throw .newerFormat(disk.path, format: buffer[word: 16]) }
-        return coding.decode(Array(buffer[Self.headerSize..<size])).map { ($0, buffer[word: 24]) }
-    }
-
-    mutating func write(_ manifest: Manifest) throws(LogError) {
-        revision += 1
-        let (buffer, bytes) = (BlockBuffer(), coding.encode(manifest))
-        for word in [0, UInt64(Self.headerSize + bytes.count), Manifest.format, revision] { buffer.append(word: word) }
-        buffer.append(bytes)
-        buffer[word: 0] = buffer.checksum(of: 8..<buffer.count)
-        for name in names {
-            let file = try disk.open(name, forWriting: true, isDirect: false)
-            try file.write(buffer.bytes, at: 0)
-            try file.sync()
-            if !hasSyncedNames { try disk.sync() }
-        }
-        (hasSyncedNames, written) = (true, buffer[word: 0])
-    }
-
-    /// Returns the name of a copy that is missing, or is not the one that this process has written.
-    func findReplaced(among files: Set<String>) -> String? {
-        guard let written else { return names.first { !files.contains($0) && !damaged.contains($0) } }
-        return names.first { name in
-            guard files.contains(name) else { return true }
-            var checksum: UInt64 = 0
-            // A failed read, as for a lack of descriptors, does not show that the file was replaced. The next check reads again.
-            let count = withUnsafeMutableBytes(of: &checksum) {
-                try? disk.open(name, forWriting: false, isDirect: false).read(into: $0, at: 0)
-            }
-            return count != nil && checksum != written
-        }
     }
 }

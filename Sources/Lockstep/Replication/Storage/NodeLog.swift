@@ -349,8 +349,8 @@ package final class NodeLog: Sendable {
             let sessions = groups.sorted { $0.key.name < $1.key.name }.compactMap(\.value.session)
             for session in sessions where session.log.isSnapshotDue(at: session.persisted) { session.wake() }
             // Other threads write and load a snapshot. If their disk hangs, this empty change hangs too, and is noticed.
-            if isAsleep, let session = sessions.first(where: \.isBehind) {
-                apply((session.log.group.name, { _ in }), in: session)
+            if isAsleep, sessions.contains(where: \.isBehind) {
+                write({ store in try store.change { _ in } }, then: { _ in })
             }
             store.forgetIdleReads()
             // An idle writer checks its files too.
