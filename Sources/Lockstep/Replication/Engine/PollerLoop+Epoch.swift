@@ -39,13 +39,21 @@ extension PollerLoop {
         isWedged = false
         beginSpreading()
         if let catalogue { take(catalogue) }
-        for shard in shards.value.engines.indices {
-            enter(shard)
+        let all = Array(shards.value.engines.indices)
+        gatherWrites(of: all) {
+            for shard in all { enter(shard) }
+            shards.value.noteAllDoorbells()
+            for shard in all { answerSearch(shard) }
+            afterCatalogue(in: all)
         }
-        shards.value.noteAllDoorbells()
-        for shard in shards.value.engines.indices { answerSearch(shard) }
-        takeState()
-        afterCatalogue(in: Array(shards.value.engines.indices))
+    }
+
+    /// Lets the entries and the votes that `body` queues for some shards share their writes.
+    private func gatherWrites(of changed: [Int], _ body: () -> Void) {
+        for shard in changed {
+            if let durable = shards.value[shard]?.value.durable { return durable.log.node.gather(body) }
+        }
+        body()
     }
 
     /// Lets large messages be spread in the present view.
@@ -92,6 +100,9 @@ extension PollerLoop {
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
             shards.value.connect(part.shardID, to: shard)
             shards.value.noteChanged(shard)
+            if engine.value.needsState {
+                membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
+            }
         } else if catalogue.state.isLost(group) {
             engine.value.fail(LockstepError.stateLost(group))
         } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
@@ -146,8 +157,10 @@ extension PollerLoop {
     private func enter(_ groups: Set<GroupID>?) {
         let changed =
             groups?.compactMap { shards.value.shardOfGroup[$0] }.sorted() ?? Array(shards.value.engines.indices)
-        for shard in changed { enter(shard) }
-        afterCatalogue(in: changed)
+        gatherWrites(of: changed) {
+            for shard in changed { enter(shard) }
+            afterCatalogue(in: changed)
+        }
     }
 
     private func afterCatalogue(in changed: [Int]) {
@@ -190,14 +203,6 @@ extension PollerLoop {
     }
 
     // MARK: - State for late joiners
-
-    /// Asks for the state of every group that waits for it.
-    func takeState() {
-        for (shard, engine) in shards.value.engines.enumerated() where engine?.value.needsState == true {
-            guard let engine else { continue }
-            membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
-        }
-    }
 
     /// Announces that this node lacks a shard's state, if the members are searching for that state.
     private func answerSearch(_ shard: Int) {

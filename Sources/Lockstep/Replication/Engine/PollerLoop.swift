@@ -98,7 +98,6 @@ package final class PollerLoop {
         guard let catalogue else { return }
         let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
         add(engine, at: CatalogueShard.index)
-        takeState()
         beginSpreading()
     }
 

@@ -153,13 +153,14 @@ final class GroupLog: Sendable {
                 "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
         }
         stored.noteRelease(schema, build: build)
-        stored.skip(only: skipped)
+        // Without skips their term means nothing, and an unchanged history needs no write.
+        if !skipped.isEmpty || !stored.skipped.isEmpty { stored.skip(only: skipped) }
         history.stored = stored
     }
 
     // MARK: - Votes
 
-    /// Records a vote behind all queued entries, and calls `done` when both are durable.
+    /// Records a vote after the group's queued entries, and calls `done` when both are durable.
     ///
     /// - Parameter isHolder: True if the log has all entries of the group, whatever it lacked before.
     func record(_ vote: Vote, isHolder: Bool, then done: @escaping @Sendable () -> Void) {

@@ -76,7 +76,7 @@ final class LogSession: Sendable {
         wake()
     }
 
-    /// Blocks until a change and all earlier work are durable.
+    /// Blocks until a change and the earlier work of the group are durable.
     ///
     /// - Throws: ``StateInterruption`` if the session has ended.
     func wait(for change: (@Sendable (inout GroupHistory) -> Void)? = nil) throws {

@@ -129,7 +129,7 @@ extension LogSession {
             let signed = log.reader.history.signedHead?.position.index ?? 0
             let notes = try log.signer?.sign(upTo: min(signed, position.index), in: log.reader)
             try wait { [log] history in
-                if position.index <= history.end.index { history.truncate(to: position) }
+                if position.index <= history.end.index, position != history.end { history.truncate(to: position) }
                 history.add(notes)
                 log.adopt(&history, skipping: sender.skipped)
             }

@@ -43,6 +43,16 @@ package final class NodeLog: Sendable {
     private enum Work {
         case append(LogRecord, LogSession)
         case change(LogStore.Change?, LogSession?, Completion)
+
+        var isAppend: Bool { if case .append = self { true } else { false } }
+
+        /// The group within which the work keeps its order; nil if it keeps its order among all work.
+        var group: String? {
+            switch self {
+            case .append(_, let session): session.log.group.name
+            case .change(let change, let session, _): change?.group ?? session?.log.group.name
+            }
+        }
     }
 
     private struct State {
@@ -54,6 +64,8 @@ package final class NodeLog: Sendable {
         /// Watches the disk; nil until the writing thread has started.
         var watch: Task<Void, any Error>?
         var isAsleep = false
+        /// The number of threads that are queueing work which is to share a write.
+        var gatherers = 0
         var isFillingSpare = false
         /// The snapshots that wait for a thread, at most one of each group, and the number of those threads.
         var snapshots: Deque<@Sendable () throws -> Void> = []
@@ -154,19 +166,34 @@ package final class NodeLog: Sendable {
     /// Queues a record or a mark. The session is told when it is durable.
     func append(_ record: LogRecord, in session: LogSession) { _ = add(.append(record, session)) }
 
-    /// Queues a change behind all earlier work. It is dropped if its session has ended by then.
+    /// Queues a change after the earlier work of its group. It is dropped if its session has ended by then.
+    ///
+    /// Without a change and a session, `done` follows the earlier work of all groups.
     func apply(_ change: LogStore.Change?, in session: LogSession? = nil, then done: @escaping Completion = { _ in }) {
         if let ending = add(.change(change, session, done)) { done(ending) }
     }
 
-    /// Blocks until a change and all earlier work are durable.
+    /// Blocks until a change and the work that it follows are durable.
     func wait(for change: LogStore.Change? = nil, in session: LogSession? = nil) throws {
         try BlockingThread.wait { done in apply(change, in: session, then: done) }
+    }
+
+    /// Lets the work that `body` queues share its writes. No write begins meanwhile, so `body` must not block.
+    func gather(_ body: () -> Void) {
+        state.withLock { $0.gatherers += 1 }
+        body()
+        let mustWake = state.withLock { state in
+            state.gatherers -= 1
+            guard !state.queue.isEmpty else { return false }
+            return exchange(&state.isAsleep, with: false)
+        }
+        if mustWake { sleeper.wake() }
     }
 
     private func add(_ work: Work) -> LockstepError? {
         let (ending, mustWake) = state.withLock { state in
             if state.ending == nil { state.queue.append(work) }
+            guard state.gatherers == 0 else { return (state.ending, false) }
             return (state.ending, exchange(&state.isAsleep, with: false))
         }
         if mustWake { sleeper.wake() }
@@ -286,17 +313,34 @@ package final class NodeLog: Sendable {
     /// Takes the next records, or the next changes; nil when the log has ended.
     private func takeWork() -> [Work]? {
         state.withLock { state in
-            var (work, bytes) = ([Work](), 0)
-            while case .change? = state.queue.first { work.append(state.queue.removeFirst()) }
-            if work.isEmpty {
-                while bytes < Self.batchBytesMax, case .append(let record, _)? = state.queue.first {
-                    bytes += record.bytes.count
-                    work.append(state.queue.removeFirst())
-                }
-            }
+            let work: [Work] = state.gatherers == 0 ? Self.takeBatch(from: &state.queue) : []
             (state.isAsleep, state.turns) = (work.isEmpty, state.turns + 1)
             return state.ending == nil ? work : nil
         }
+    }
+
+    /// Takes the first work of a queue, and the later work of the same kind that overtakes no work of its own group.
+    ///
+    /// Groups that catch up or vote queue records and changes in turn. In the order of the queue, each would need its own write.
+    private static func takeBatch(from queue: inout Deque<Work>) -> [Work] {
+        let takesAppends = queue.first?.isAppend == true
+        var batch: [Work] = []
+        var bytes = 0
+        var overtaken: [Work] = []
+        var overtakenGroups: Set<String> = []
+        while bytes < batchBytesMax, let work = queue.popFirst() {
+            let keepsOrder = overtaken.isEmpty || work.group.map { !overtakenGroups.contains($0) } == true
+            if work.isAppend == takesAppends, keepsOrder {
+                if case .append(let record, _) = work { bytes += record.bytes.count }
+                batch.append(work)
+                continue
+            }
+            overtaken.append(work)
+            guard let group = work.group else { break }
+            overtakenGroups.insert(group)
+        }
+        queue.prepend(contentsOf: overtaken)
+        return batch
     }
 
     private func append(_ work: [Work]) throws {
