@@ -102,10 +102,12 @@ package struct Rules: OptionSet, Sendable {
     package static let keepMarked = Rules(rawValue: 1 << 52)
     /// Begin a new or a restored history only with a majority of the configured directories.
     package static let directories = Rules(rawValue: 1 << 53)
+    /// Log the view in which a durable group has begun, also on a replica that had wedged that view before.
+    package static let missedView = Rules(rawValue: 1 << 62)
 
     package static let durability: Rules = [
         .writeAhead, .persistedBeforePublished, .tornOrDamaged, .voidBeyondTrim, .floor, .mark, .keepMarked,
-        .directories,
+        .directories, .missedView,
     ]
     package static let multicast: Rules = [
         .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake, .endMarker,
@@ -141,6 +143,6 @@ package struct Rules: OptionSet, Sendable {
         ("echo", .echo), ("screen", .screen), ("write-ahead", .writeAhead),
         ("persisted-before-published", .persistedBeforePublished), ("torn-or-damaged", .tornOrDamaged),
         ("void-beyond-trim", .voidBeyondTrim), ("floor", .floor), ("mark", .mark), ("keep-marked", .keepMarked),
-        ("directories", .directories),
+        ("directories", .directories), ("missed-view", .missedView),
     ]
 }

@@ -37,6 +37,8 @@ struct CatalogueEntry: Codable, Sendable {
     private(set) var rings: RingPlaces?
     /// Nil for a group in memory.
     var durable: DurableEntry?
+    /// The time at which a durable group has begun within the present view; nil if it has begun earlier, or with the view.
+    private(set) var recoveryTime: Timestamp?
     var audit = AuditRecord()
 
     enum Stage: Codable {
@@ -217,8 +219,24 @@ struct CatalogueEntry: Codable, Sendable {
             "the other members keep it \(durable == nil ? "in memory" : "on disk"). Give it the same `durability` on all members"
     }
 
-    /// A durable group begins only with a view, so that all its replicas log the same views.
+    /// Begins a durable group within a view, if it has all offers. A view for each new group would cost an entry in all other logs.
+    mutating func beginIfOffered(in view: View, at time: Timestamp?, _ loads: ReplicaLoads) {
+        guard mayRecover(in: view) else { return }
+        enterDurable(view, loads)
+        recoveryTime = time
+    }
+
+    /// Proposes the holders within a view, if the replicas of a suspended durable group have caught up.
+    ///
+    /// The group has ordered no update and proposed no set in this view. An accepted loss is the exception, and takes a view.
+    mutating func proposeHoldersIfCaughtUp(in view: View) {
+        guard stage == .active, durable?.stage == .catchingUp, durable?.needsNewHistory == false else { return }
+        guard !isOutbid, audit.finding == nil else { return }
+        proposeHolders(in: view)
+    }
+
     private mutating func enterDurable(_ view: View, _ loads: ReplicaLoads) {
+        recoveryTime = nil
         durable?.keep(only: view)
         if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
             (stage, suspension) = (.waiting, nil)
@@ -237,6 +255,10 @@ struct CatalogueEntry: Codable, Sendable {
         guard stage == .active else { return }
         if durable?.takeNewHistory() == true { history = makeHistory(in: view) }
         placeReplicas(in: view, loads)
+        proposeHolders(in: view)
+    }
+
+    private mutating func proposeHolders(in view: View) {
         let (next, replicas, isRestoring) = (nextHolders(in: view), ableReplicas(in: view), isRestoring)
         durable?.enter(with: next, among: replicas, isRestoring: isRestoring, at: level)
     }

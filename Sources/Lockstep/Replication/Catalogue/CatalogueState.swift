@@ -77,7 +77,10 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that a member has the state of a group.
-    mutating func noteRestored(_ group: String, on node: View.Member) { groups[group]?.noteRestored(node.incarnation) }
+    mutating func noteRestored(_ group: String, on node: View.Member, in view: View) {
+        groups[group]?.noteRestored(node.incarnation)
+        groups[group]?.proposeHoldersIfCaughtUp(in: view)
+    }
 
     /// Records that a member that might have had a group's whole state does not have it.
     mutating func noteUnrestored(_ group: String, on node: View.Member) {
@@ -88,8 +91,12 @@ package struct CatalogueState: Codable, Sendable {
     mutating func note(_ update: RefusedUpdate, in group: String) { groups[group]?.note(update) }
 
     /// Notes a step of a durable group.
-    mutating func note(_ update: DurableEntry.Update, in group: String, on node: View.Member) {
+    mutating func note(_ update: DurableEntry.Update, in group: String, on node: View.Member, in view: View) {
         groups[group]?.durable?.note(update, of: node.incarnation)
+        guard case .offer(let offer, _) = update, var entry = groups[group], entry.stage == .waiting else { return }
+        entry.beginIfOffered(in: view, at: offer.time, loads)
+        if entry.plan.replicaCount != nil { loads.add(entry.replicas) }
+        groups[group] = entry
     }
 
     /// Notes a step in the decision about replicas that differ. Returns the reason if an operator's choice is refused.
@@ -439,7 +446,7 @@ package struct CatalogueState: Codable, Sendable {
             canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
             history: entry.history,
             term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware),
-            skipped: entry.durable?.skipped ?? [], schemas: releases.map(\.schema)
+            skipped: entry.durable?.skipped ?? [], schemas: releases.map(\.schema), recoveryTime: entry.recoveryTime
         )
     }
 
@@ -493,6 +500,8 @@ struct GroupPart {
     var skipped: Set<LogEntryID> = []
     /// The schemas of the members on which the group's calls may run.
     var schemas: [ActorSchema] = []
+    /// The time at which a durable group has begun within this view; nil if it has begun earlier, or with the view.
+    var recoveryTime: Timestamp?
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

@@ -31,6 +31,8 @@ struct LogOffer: Codable, Sendable {
     var betterBackups: [String]?
     /// See ``StoredGroup/snapshotVerdict``.
     var snapshotVerdict: VerdictID?
+    /// The time at which the member sent the offer.
+    var time: Timestamp?
 }
 
 extension DataDirectory {
@@ -93,7 +95,7 @@ package struct DurableEntry: Codable, Sendable {
     /// The number of directories that must record the first holder set of a new or a restored history; 0 after that.
     private var firstVotes = 0
     /// True if the next view begins a new history.
-    private var needsNewHistory = false
+    private(set) var needsNewHistory = false
     /// The members that will not host the group, because their release lacks it or their directory was refused.
     private var excused: Set<UInt64> = []
     /// The origins of the refused directories that have another history, by their identities; nil if there are none.
@@ -342,7 +344,7 @@ package struct DurableEntry: Codable, Sendable {
             || view.members.contains { directory(of: $0.incarnation).flatMap { awaitedVoters[$0] } != nil }
     }
 
-    /// Begins a view in which some replicas have the state.
+    /// Proposes a holder set if the group wants it: when a view begins, or while the group has been suspended for all of its view.
     ///
     /// - Parameter replicas: The members that have the state or may get it.
     mutating func enter(with next: HolderSet?, among replicas: [View.Member], isRestoring: Bool, at level: Int) {

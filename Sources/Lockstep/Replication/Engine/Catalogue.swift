@@ -136,7 +136,7 @@ package final class Catalogue: Replica, ReplicaState {
                 }
                 pending?.succeed(outcome)
             case .restored(let group):
-                state.noteRestored(group, on: sender)
+                state.noteRestored(group, on: sender, in: view)
                 pending?.succeed(())
             case .unrestored(let group, let number):
                 if number == view.number { state.noteUnrestored(group, on: sender) }
@@ -172,7 +172,7 @@ package final class Catalogue: Replica, ReplicaState {
                 state.noteComplete(sender)
                 pending?.succeed(())
             case .durable(let group, let update):
-                state.note(update, in: group, on: sender)
+                state.note(update, in: group, on: sender, in: view)
                 pending?.succeed(())
             case .leaving:
                 state.noteLeaving(sender)

@@ -82,7 +82,7 @@ final class DurableReplica: Replica {
 
     init(_ runner: any RunnerHost, _ log: GroupLog, _ queue: SendQueue) {
         (self.runner, self.log, self.queue) = (runner, log, queue)
-        voter = DurableVoter(log, on: queue.poller)
+        voter = DurableVoter(log, on: queue.poller, clock: queue.clock)
     }
 
     var isLive: Bool { if case .live = stage { true } else { false } }
@@ -302,8 +302,9 @@ final class DurableReplica: Replica {
         open = LogRecord(after: open.end, term: part.term)
         let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
         let logged = LoggedView(view, part.members, level: part.level, term: part.term, history: part.history)
+        let time = part.recoveryTime ?? view.change?.time
         WireWriter.bytes(ofPlain: logged).withUnsafeBytes {
-            open.append(LogEntry(kind, sender: 0, time: view.change?.time.nanoseconds ?? 0, payload: $0))
+            open.append(LogEntry(kind, sender: 0, time: time?.nanoseconds ?? 0, payload: $0))
         }
         flush()
     }

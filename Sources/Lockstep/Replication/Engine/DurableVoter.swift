@@ -7,6 +7,7 @@ import Synchronization
 /// and then says so. It lives on the poller's thread.
 final class DurableVoter {
     private let log: GroupLog
+    private let clock: HybridClock?
     private let announce: @Sendable (DurableEntry.Update) -> Void
     /// The last vote that was queued for the disk.
     private var recorded: Vote?
@@ -14,7 +15,8 @@ final class DurableVoter {
     private var task: Task<Void, any Error>?
     private var warning: (text: String, task: Task<Void, any Error>)?
 
-    init(_ log: GroupLog, on poller: Poller) {
+    init(_ log: GroupLog, on poller: Poller, clock: HybridClock?) {
+        self.clock = clock
         self.log = log
         announce = { [group = log.group.name] update in poller.run { $0.announce(.durable(group: group, update)) } }
     }
@@ -40,7 +42,7 @@ final class DurableVoter {
     private func offer(promising vote: Vote, in view: View) {
         let promised = PendingReply(onCancel: .ends)
         log.record(vote, isHolder: false) { promised.succeed(()) }
-        task = Task { [log, announce] in
+        task = Task { [log, announce, clock] in
             try await promised.value(as: Void.self)
             let history = log.reader.history
             let stored = history.stored
@@ -57,7 +59,7 @@ final class DurableVoter {
                         vote: stored.vote, end: history.end, isDamaged: isDamaged,
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
                         skips: history.skips, betterBackups: stored.betterBackups,
-                        snapshotVerdict: stored.snapshotVerdict),
+                        snapshotVerdict: stored.snapshotVerdict, time: clock?.present),
                     term: vote.term))
         }
     }

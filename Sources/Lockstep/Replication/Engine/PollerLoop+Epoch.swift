@@ -31,6 +31,8 @@ extension PollerLoop {
         connect: (any Fabric) -> Void
     ) {
         leaveView(trim, catalogue)
+        // The other pollers need the catalogue of the view's end, which may have begun further durable groups.
+        for other in others { other.run { [last = self.catalogue] in $0.take(last) } }
         endSpreading()
         bulk?.pool.leaveView()
         connect(fabric)
@@ -73,10 +75,23 @@ extension PollerLoop {
     private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
         // The catalogue comes first: its updates may begin groups, but only in the next view.
         for engine in shards.value.engines {
-            guard let engine, let shardID = engine.value.active?.value.part.shardID else { continue }
+            guard let engine else { continue }
+            guard let shardID = engine.value.active?.value.part.shardID else {
+                logMissedView(of: engine.place)
+                continue
+            }
             let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
             engine.value.leave(at: trim(shardID), dropping: refused)
         }
+    }
+
+    /// Logs the ending view for a durable group that began after this node had wedged. Other replicas may have logged that view.
+    private func logMissedView(of engine: ThreadBound<ShardEngine>.Place) {
+        guard rules.contains(.missedView), !engine.value.hasFailed, let durable = engine.value.durable,
+            let part = catalogue.state.part(in: engine.value.group, of: view), part.isWhole
+        else { return }
+        engine.value.hadReplica = true
+        durable.begin(view, part)
     }
 
     /// Begins to take part in a group in this view, if it is active and this node is one of its replicas.
@@ -172,6 +187,8 @@ extension PollerLoop {
         let engines = changed.compactMap { shards.value[$0] }
         for engine in engines where !engine.value.hasFailed {
             guard let entry = catalogue.state.durable(engine.value.group) else { continue }
+            // A holder votes after it has logged the view, which it does at the view's end if it had wedged before.
+            if !engine.value.isActive, entry.isHolder(view.me.incarnation) { continue }
             engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
         }
         for engine in engines {

@@ -165,7 +165,7 @@ struct PlacementStateTests {
         state.enter(second)
         #expect(replicas(state, second) == "a+b")
         #expect(!state.mayLeave(second))
-        state.noteRestored("g", on: second.members[1])
+        state.noteRestored("g", on: second.members[1], in: second)
         #expect(state.mayLeave(second))
         #expect(state.mayLeave(view(2, "ab", as: "b")))
         state.enter(view(3, "b", as: "b"))
@@ -241,7 +241,7 @@ struct PlacementStateTests {
             guard state.wantsView(in: current) else { break }
             number += 1
             state.enter(view(number, "ab"))
-            for member in current.members { state.noteRestored("g", on: member) }
+            for member in current.members { state.noteRestored("g", on: member, in: current) }
         }
         #expect(number < 8)
         #expect(state.suspension(of: "g")?.contains("each time") == true)

@@ -47,7 +47,7 @@ private struct PlacedCluster {
             guard let placement = state.placement(of: group, in: view), !placement.restoring.isEmpty else { continue }
             #expect(placement.replicas.count >= 2)
             for member in members where placement.restoring.contains(member.name) {
-                state.noteRestored(group.name, on: member)
+                state.noteRestored(group.name, on: member, in: view)
                 transfers += 1
             }
             for member in state.senders(of: group, in: view) {

@@ -91,7 +91,7 @@ struct CatalogueStateTests {
         #expect(part?.isWhole == false)
         #expect(part?.sources.map(\.name) == ["a", "b"])
 
-        state.noteRestored("g", on: third.members[2])
+        state.noteRestored("g", on: third.members[2], in: third)
         #expect(state.part(in: "g", of: third)?.isWhole == true)
     }
 
@@ -146,7 +146,7 @@ struct CatalogueStateTests {
         let third = view(3, "c", failed: [first.members[0]])
         state.enter(third)
         #expect(state.isSearching && state.part(in: "g", of: third) == nil)
-        state.noteRestored("g", on: third.members[0])
+        state.noteRestored("g", on: third.members[0], in: third)
         let fourth = view(4, "c")
         state.enter(fourth)
         let changes = [third, fourth].compactMap(\.change)
@@ -164,7 +164,7 @@ struct CatalogueStateTests {
         #expect(!state.mayLeave(view))
         state.noteUnrestored("g", on: view.members[1])
         #expect(!state.isLost("g") && !state.wantsView(in: view))
-        state.noteRestored("g", on: view.members[0])
+        state.noteRestored("g", on: view.members[0], in: view)
         #expect(state.wantsView(in: view))
         let next = self.view(5, "cd", as: "d")
         state.enter(next)
