@@ -192,7 +192,7 @@ struct StoreCommand: AsyncParsableCommand {
         let namespace = try await node.namespace(
             shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
         let streams = kafkaPort == nil ? nil : try await node.streams()
-        try await hostFiles(on: node)
+        let files = try await hostFiles(on: node)
         var settings = server
         settings.connectionsMax = min(
             server.connectionsMax, Int(clamping: limit.rlim_max / 8 * (streams == nil ? 6 : 3)))
@@ -204,6 +204,8 @@ struct StoreCommand: AsyncParsableCommand {
                 try await KafkaServer(serving: streams, on: node, settings, partitions: kafkaPartitions)
             } else { nil }
         let redis = try await opening.value
+        // After the last group is hosted, because a call in between would cost a returning node two more view changes.
+        if let filesSize { try await files.setCapacity(filesSize) }
         let further = kafka.map { " and Kafka clients at \($0.address)" } ?? ""
         Terminal.writeLine(
             "\(configuration.name) \(LocalStore.readyText) \(redis.address)\(further) (process \(getpid())).")
@@ -236,7 +238,7 @@ struct StoreCommand: AsyncParsableCommand {
         }
     }
 
-    private func hostFiles(on node: Node) async throws {
+    private func hostFiles(on node: Node) async throws -> Files {
         var disk = statvfs()
         let diskBytes = statvfs(directory, &disk) == 0 ? Int(clamping: disk.f_blocks * disk.f_frsize) : 0
         let history =
@@ -245,8 +247,7 @@ struct StoreCommand: AsyncParsableCommand {
         // Each snapshot writes all files again, which takes the disk from the writers.
         options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))
         options.snapshots.retention = .bytes(history)
-        let files = try await node.files(options: options)
-        if let filesSize { try await files.setCapacity(filesSize) }
+        return try await node.files(options: options)
     }
 
     /// Returns the value of an option, or else that of the last start. Otherwise a restart without the option would copy every shard to

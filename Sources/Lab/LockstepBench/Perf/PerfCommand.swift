@@ -11,7 +11,7 @@ package struct PerfCommand: ParsableCommand {
             CoordinationCommand.self, DurableCommand.self, StateCommand.self, ShardsCommand.self,
             BulkCommand.self, CollectivesCommand.self, StorePerfCommand.self, StreamsCommand.self, StreamsMember.self,
             PythonCommand.self, PipelinesCommand.self, FilesCommand.self, MirrorPerfCommand.self, MirrorMember.self,
-            ByzantineCommand.self,
+            ByzantineCommand.self, HostingCommand.self,
             BulkMember.self, GalleryMember.self,
             IdleCommand.self, FabricMember.self, MulticastMember.self, CallsMember.self, TransferMember.self,
             CoordinationMember.self, DurableMember.self, StateMember.self, ShardsMember.self,

@@ -78,7 +78,8 @@ package final class SimulatedMember: @unchecked Sendable {
             "every region must begin in the same way")
         pollers = Pollers(
             region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules),
-            bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16))
+            bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16),
+            patience: ViewPatience(callTimeout: .nanoseconds(callTimeout)))
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first,
@@ -218,7 +219,7 @@ package final class SimulatedMember: @unchecked Sendable {
         let loop = poller.occupy {
             PollerLoop(
                 poller: poller, fabric: fabric, view: view, catalogue: catalogue, catalogueQueue: catalogueQueue,
-                membership: port, bulk: pollers.bulk, spins: false, rules: rules)
+                membership: port, bulk: pollers.bulk, spins: false, rules: rules, patience: pollers.patience)
         }
         self.loop = loop
         poller.adopt(loop)

@@ -72,6 +72,9 @@ public final class Node: Sendable {
     /// Every member but witnesses hosts the group, in any order; calls wait until all of them do. The instance that
     /// `make` returns belongs to the group alone: keep no reference to it.
     ///
+    /// Host all groups before you await a call of any of them. A node that joins a running cluster then gets all its replicas in
+    /// one view change.
+    ///
     /// - Parameters:
     ///   - group: The group's name.
     ///   - placement: Which of the nodes that host the group have replicas; the same on all of them.

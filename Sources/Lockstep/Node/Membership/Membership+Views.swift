@@ -146,7 +146,7 @@ extension Membership {
                         catalogue: isFirst
                             ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
                         catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [],
-                        membership: self, bulk: isFirst ? pollers.bulk : nil
+                        membership: self, bulk: isFirst ? pollers.bulk : nil, patience: pollers.patience
                     )
                 }
             }

@@ -32,7 +32,9 @@ struct NodeResources: Sendable {
         // The pools of all members of a host count as resident memory of each reader.
         let poolBytes = min(
             configuration.bufferPoolBytes, (configuration.memoryLimitBytes ?? ResidentMemory.limitBytes() ?? .max) / 8)
-        pollers = Pollers(region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes))
+        pollers = Pollers(
+            region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes),
+            patience: ViewPatience(callTimeout: configuration.callTimeout))
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first, region: region)

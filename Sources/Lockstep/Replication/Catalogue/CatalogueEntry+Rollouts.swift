@@ -14,9 +14,10 @@ extension CatalogueEntry {
             }
     }
 
-    /// Returns true if a member has the state, and the group does not count on that replica yet.
+    /// Returns true if a member has a replica or is about to get one, and the group does not count on that replica yet.
     func isAdmitting(_ node: UInt64, in view: View) -> Bool {
-        guard stage == .active, let status = hosts[node]?.status, status != .spare else { return false }
+        guard stage == .active, let status = hosts[node]?.status else { return false }
+        if status == .spare { return newReplicas.contains(node) }
         return status == .restoring || durable?.isHolder(node) == false && wantsView(in: view)
     }
 

@@ -445,15 +445,43 @@ struct CatalogueEntry: Codable, Sendable {
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return mayRecover(in: view) }
-        if isOutbid || !isPromoting && durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true {
-            return true
+        return needsViewForRepair(in: view) || wantsOtherHolders(in: view) || poll.planned != nil
+            || !newReplicas.isEmpty
+    }
+
+    /// True if an active group needs a view for another reason than its placement or its holders.
+    private func needsViewForRepair(in view: View) -> Bool {
+        if isOutbid || rings?.wantsView == true || refused?.view == view.number { return true }
+        return audit.finding != nil || needsStoppedReplicas
+    }
+
+    private func wantsOtherHolders(in view: View) -> Bool {
+        !isPromoting && durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true
+    }
+
+    /// The spares of an active group that may get a replica in the next view, because the group has fewer than its plan asks for.
+    var newReplicas: Set<UInt64> {
+        if plan.isCustom { return poll.planned?.subtracting(replicas) ?? [] }
+        let staying = hosts.values.count { $0.status != .spare && !$0.isLeaving }
+        if let count = plan.replicaCount, staying >= count { return [] }
+        let spares = hosts.filter { node, host in
+            host.status == .spare && !host.isLeaving && audit.stopped[node] == nil && canReadState(host)
         }
-        if rings?.wantsView == true || refused?.view == view.number { return true }
-        if audit.finding != nil || needsStoppedReplicas { return true }
-        if plan.isCustom { return poll.planned != nil }
-        // A spare gets a replica if the group has fewer than its plan asks for.
-        return hosts.values.count { $0.status != .spare && !$0.isLeaving } < plan.replicaCount ?? .max
-            && hosts.contains { $1.status == .spare && !$1.isLeaving && audit.stopped[$0] == nil && canReadState($1) }
+        return Set(spares.keys)
+    }
+
+    /// Returns the group's wish for a view. The wish can wait only if the group serves, and the view would just add members to it.
+    func viewWish(in view: View) -> ViewWish {
+        guard wantsView(in: view) else { return ViewWish() }
+        let serves = stage == .active && suspension == nil && durable?.hasQuorumOfHolders != false
+        let losesMember = !parting.isEmpty || poll.planned?.isSuperset(of: replicas) == false
+        guard serves, !losesMember, !needsViewForRepair(in: view) else { return .urgent }
+        var wish = ViewWish(newReplicas: newReplicas)
+        if let durable, wantsOtherHolders(in: view) {
+            wish.newHolders = durable.addedHolders(in: nextHolders(in: view))
+            if wish.newHolders.isEmpty { return .urgent }
+        }
+        return wish == ViewWish() ? .urgent : wish
     }
 
     /// True if the replicas stay where they are.

@@ -26,8 +26,8 @@ package struct CatalogueState: Codable, Sendable {
     /// The replicas of the groups that have a number of replicas.
     private var loads = ReplicaLoads()
     private var movesEver: UInt64 = 0
-    /// The last view at whose end replicas were to move.
-    private var balancedView: UInt64?
+    /// The last view that was to end because replicas were to move, or because a member had waited long enough.
+    private var endingView: UInt64?
 
     // MARK: - Updates
 
@@ -160,6 +160,9 @@ package struct CatalogueState: Codable, Sendable {
         for group in groups.keys { groups[group]?.durable?.excuse(complete) }
     }
 
+    /// Records that a member has waited long enough for the end of a view.
+    mutating func noteOverdue(_ view: View) { endingView = view.number }
+
     /// Records a step in the deletion of groups. A deleted group runs until the view ends.
     mutating func note(_ update: Deletions.Update, on node: View.Member, in view: View) {
         switch update {
@@ -205,12 +208,12 @@ package struct CatalogueState: Codable, Sendable {
                 number: movesEver, from: view.members[move.from].incarnation,
                 to: move.to.map { view.members[$0].incarnation })
         }
-        if groups.values.contains(where: \.moveAwaitsView) { balancedView = view.number }
+        if groups.values.contains(where: \.moveAwaitsView) { endingView = view.number }
     }
 
     /// Returns true if ``balance(in:)`` would change anything, and its view would interrupt no move.
     func needsBalance(in view: View) -> Bool {
-        placedCount > 0 && balancedView != view.number && !groups.values.contains(where: \.isMovingState)
+        placedCount > 0 && endingView != view.number && !groups.values.contains(where: \.isMovingState)
             && (groups.values.contains(where: \.moveAwaitsView) || !plannedMoves(in: view).isEmpty)
     }
 
@@ -239,13 +242,29 @@ package struct CatalogueState: Codable, Sendable {
 
     // MARK: - Derived state
 
-    /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
+    /// Returns the reasons for another view, as when some group is to have other replicas or to drop an update.
     ///
-    /// - Parameter names: The only groups that may want a view; nil for all groups.
-    func wantsView(in view: View, for names: Set<GroupID>? = nil) -> Bool {
-        runsDeletedGroup || balancedView == view.number
-            || names?.contains { groups[$0.name]?.wantsView(in: view) == true }
-                ?? groups.values.contains { $0.wantsView(in: view) }
+    /// - Parameter names: The only groups to ask; nil for all groups.
+    func viewWish(in view: View, of names: Set<GroupID>? = nil) -> ViewWish {
+        var wish = ViewWish(isUrgent: runsDeletedGroup || endingView == view.number)
+        for name in names?.map(\.name) ?? groups.keys where !wish.isUrgent {
+            if let entry = groups[name] { wish.add(entry.viewWish(in: view)) }
+        }
+        return wish
+    }
+
+    /// Returns true if other members run a group that a member may be about to host.
+    func expectsMoreGroups(on node: UInt64) -> Bool {
+        guard !complete.contains(node) else { return false }
+        return groups.values.contains { $0.stage == .active && !$0.hosts.isEmpty && $0.hosts[node] == nil }
+    }
+
+    /// Returns true if a member is being given the log of a durable group.
+    func isCatchingUp(_ node: UInt64) -> Bool {
+        groups.values.contains { entry in
+            guard entry.durable != nil, let host = entry.hosts[node] else { return false }
+            return host.status == .restoring && !host.hasRefused
+        }
     }
 
     /// True if a deleted group waits for the end of the view.

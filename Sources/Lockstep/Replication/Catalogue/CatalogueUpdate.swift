@@ -27,6 +27,8 @@ enum CatalogueUpdate: Codable, Sendable {
     case complete
     /// The sender has found that replicas should move, or that moves wait for a view.
     case balance
+    /// The sender has waited long enough for the end of a view, after which it gets replicas or becomes a holder.
+    case overdue(view: UInt64)
     /// The sender's calls no longer need its replica, which is moving to another member.
     case drained(group: String, move: UInt64)
     /// A step in the decision about replicas that differ.
@@ -39,7 +41,7 @@ enum CatalogueUpdate: Codable, Sendable {
         case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
             .undecodable(let group, _), .durable(let group, _), .drained(let group, _), .audit(let group, _):
             group
-        case .ended, .leaving, .retired, .deletion, .complete, .balance: nil
+        case .ended, .leaving, .retired, .deletion, .complete, .balance, .overdue: nil
         }
     }
 

@@ -3,6 +3,20 @@ extension DurableEntry {
     /// Returns true if the last holder set has a voter of this name.
     func hasVoter(_ name: String) -> Bool { vote.sets.last?.voters.values.contains(name) == true }
 
+    /// True if the last holder set is established, or needs only the votes of its own holders.
+    var hasQuorumOfHolders: Bool {
+        guard stage == .voting, let last = vote.sets.last else { return stage == .established }
+        return awaitedVoters.keys.allSatisfy { last.holders[$0] != nil }
+    }
+
+    /// Returns the members that a set adds to the holders, by incarnation; none if the set also drops a holder or a retired voter.
+    func addedHolders(in next: HolderSet?) -> Set<UInt64> {
+        guard let next, let last = vote.sets.last, retired.isDisjoint(with: last.voters.values) else { return [] }
+        let holders = Set(next.holders.keys)
+        guard holders.isSuperset(of: last.holders.keys) else { return [] }
+        return Set(holders.subtracting(last.holders.keys).compactMap { hosts[$0]?.incarnation })
+    }
+
     /// Returns the holder set that some members would form in a view; nil if they would be no majority of its voters.
     ///
     /// - Parameters:

@@ -157,6 +157,9 @@ package final class Catalogue: Replica, ReplicaState {
             case .balance:
                 state.balance(in: view)
                 pending?.succeed(())
+            case .overdue(let number):
+                if number == view.number { state.noteOverdue(view) }
+                pending?.succeed(())
             case .drained(let group, let move):
                 state.noteDrained(group, move: move)
                 pending?.succeed(())

@@ -39,6 +39,7 @@ extension PollerLoop {
         changes = (self.catalogue.state.isSearching ? changes : []) + [next.change].compactMap(\.self)
         view = next
         isWedged = false
+        deferredView.reset()
         beginSpreading()
         if let catalogue { take(catalogue) }
         let all = Array(shards.value.engines.indices)
@@ -158,8 +159,7 @@ extension PollerLoop {
     func noteCatalogue() {
         let changed = ownCatalogue?.takeChangedGroups()
         enter(changed)
-        wantsView = catalogue.state.wantsView(in: view, for: wantsView ? nil : changed)
-        if wantsView { membership.requestView(in: view.number) }
+        if deferredView.follow(catalogue.state, changed: changed, in: view) { membership.requestView(in: view.number) }
         for other in others {
             other.run { [catalogue] loop in
                 loop.take(catalogue)

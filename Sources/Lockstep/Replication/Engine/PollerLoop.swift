@@ -41,8 +41,7 @@ package final class PollerLoop {
     var onCatalogue: ((CatalogueState, View) -> Void)?
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
-    /// True if a group wanted another view at the last change of the catalogue.
-    var wantsView = false
+    let deferredView: DeferredView
     /// True if this node was last told that it may leave; nil before it is told.
     private var mayLeave: Bool?
     /// The most turns between two checks of the deadlines, if the thread never sleeps.
@@ -84,7 +83,7 @@ package final class PollerLoop {
     package init(
         poller: Poller, fabric: any Fabric, view: View, catalogue: Catalogue?, catalogueQueue: SendQueue,
         others: ArraySlice<Poller> = [], membership: any MembershipPort, bulk: BulkStore? = nil, spins: Bool = true,
-        rules: Rules = .all
+        rules: Rules = .all, patience: ViewPatience = ViewPatience()
     ) {
         self.poller = poller
         self.fabric = fabric
@@ -94,6 +93,7 @@ package final class PollerLoop {
         self.others = others
         self.membership = membership
         (self.rules, self.bulk) = (rules, bulk)
+        deferredView = DeferredView(patience, on: poller)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
         let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
@@ -565,6 +565,7 @@ package final class PollerLoop {
         guard failure == nil else { return }
         if deliversTheRest { deliverTheRest() }
         failure = error
+        deferredView.reset()
         for engine in shards.value.engines { engine?.value.fail(error) }
         if isFirst { membership.endCalls(because: error) }
         endSpreading()

@@ -17,6 +17,8 @@ package final class Pollers: Sendable {
     package let log: NodeLog?
     /// The large messages of all groups; nil in tests that have none.
     package let bulk: BulkStore?
+    /// The time for which a view may wait for further groups of the node.
+    package let patience: ViewPatience
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -27,7 +29,11 @@ package final class Pollers: Sendable {
     }
 
     /// Creates one poller for each channel of the region.
-    package init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil) {
+    package init(
+        _ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil,
+        patience: ViewPatience = ViewPatience()
+    ) {
+        self.patience = patience
         (self.log, self.bulk) = (log, bulk)
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
