@@ -127,7 +127,22 @@ package struct Rules: OptionSet, Sendable {
 
     package static let founding: Rules = [.listen, .giveWay, .merge]
 
-    package static let all = multicast.union(membership).union(durability).union(founding)
+    /// When members disagree on which of them is silent, wait, and let the member with the best links choose the survivors.
+    package static let arbiter = Rules(rawValue: 1 << 56)
+    /// Leave out a member of which a majority complains.
+    package static let demotion = Rules(rawValue: 1 << 57)
+    /// Demote no member that a quorum or a group needs.
+    package static let demotionGuard = Rules(rawValue: 1 << 58)
+    /// Keep a demoted node out for a growing time.
+    package static let quarantine = Rules(rawValue: 1 << 59)
+    /// Admit a node only if its disk and its links are about as fast as those of the members.
+    package static let probation = Rules(rawValue: 1 << 60)
+    /// Admit any node at once if a group lacks members.
+    package static let pardon = Rules(rawValue: 1 << 61)
+
+    package static let slowMembers: Rules = [.arbiter, .demotion, .demotionGuard, .quarantine, .probation, .pardon]
+
+    package static let all = multicast.union(membership).union(durability).union(founding).union(slowMembers)
 
     /// Each rule by the name that the command line uses.
     package static let named: [(name: String, rule: Rules)] = [
@@ -143,6 +158,7 @@ package struct Rules: OptionSet, Sendable {
         ("echo", .echo), ("screen", .screen), ("write-ahead", .writeAhead),
         ("persisted-before-published", .persistedBeforePublished), ("torn-or-damaged", .tornOrDamaged),
         ("void-beyond-trim", .voidBeyondTrim), ("floor", .floor), ("mark", .mark), ("keep-marked", .keepMarked),
-        ("directories", .directories), ("missed-view", .missedView),
+        ("directories", .directories), ("arbiter", .arbiter), ("demotion", .demotion), ("guard", .demotionGuard),
+        ("quarantine", .quarantine), ("probation", .probation), ("pardon", .pardon), ("missed-view", .missedView),
     ]
 }

@@ -8,8 +8,10 @@ package struct Decision: Hashable, Sendable {
     package var leavers: PeerSet
     /// The survivors that have the state of the view.
     package var holders: PeerSet
-    /// The members whose death the kernel reported to a participant. Any other missing member was silent.
+    /// The members whose death the kernel reported to a participant.
     package var dead: PeerSet
+    /// The member that is demoted, if any. Any other missing member was silent.
+    package var slow = PeerSet()
     /// The time of the proposal, by the clock of the proposer's host: ``MembershipMachine/hostTime``.
     package var time: UInt64
     package var newcomers: [MemberRecord]
@@ -40,6 +42,7 @@ package struct Decision: Hashable, Sendable {
     var words: [UInt64] {
         var words = [
             survivors.bits, leavers.bits, holders.bits, dead.bits, time, UInt64(newcomers.count), UInt64(trims.count),
+            slow.bits,
         ]
         for newcomer in newcomers { words += newcomer.words }
         return words + trims.map(\.word)
@@ -47,14 +50,15 @@ package struct Decision: Hashable, Sendable {
 
     /// Decodes the words; nil if they are malformed.
     init?(words: [UInt64]) {
-        guard words.count >= 7, words[5] <= UInt64(Peer.countMax), words[6] <= UInt64(words.count) else { return nil }
+        guard words.count >= 8, words[5] <= UInt64(Peer.countMax), words[6] <= UInt64(words.count) else { return nil }
         survivors = PeerSet(bits: words[0])
         leavers = PeerSet(bits: words[1])
         holders = PeerSet(bits: words[2])
         dead = PeerSet(bits: words[3])
         time = words[4]
+        slow = PeerSet(bits: words[7])
         newcomers = []
-        var rest = words[7...]
+        var rest = words[8...]
         for _ in 0..<words[5] {
             guard let newcomer = MemberRecord(from: &rest) else { return nil }
             newcomers.append(newcomer)

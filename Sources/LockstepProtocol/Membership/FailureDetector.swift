@@ -208,6 +208,10 @@ package struct MembershipSettings: Hashable, Sendable {
 
     /// The time that a peer may be silent if it only lacks a processor.
     var starvationMax: Int64 { 20 * timeout }
+    /// The time for which a leader waits while members disagree on which of them is silent.
+    var disputePatience: Int64 { 5 * timeout }
+    /// The time for which a dispute counts against its two members.
+    var disputeMemory: Int64 { 100 * timeout }
     /// The duration of a lease by its holder's clock, chosen so that the lease is over, and the grant as well, when the
     /// holder has been silent for the timeout.
     var leaseTerm: Int64 { timeout - timeout / 4 }

@@ -34,7 +34,8 @@ package struct Installation: Hashable, Sendable {
 
     package var left: [MemberRecord] { gone.filter { decision.leavers.contains($0.peer) } }
     package var failed: [MemberRecord] { unasked.filter { decision.dead.contains($0.peer) } }
-    package var silent: [MemberRecord] { unasked.filter { !decision.dead.contains($0.peer) } }
+    package var silent: [MemberRecord] { unasked.filter { !decision.dead.union(decision.slow).contains($0.peer) } }
+    package var slow: [MemberRecord] { gone.filter { decision.slow.contains($0.peer) } }
     package var joined: [MemberRecord] { decision.newcomers }
 
     private var unasked: [MemberRecord] { gone.filter { !decision.leavers.contains($0.peer) } }
@@ -53,6 +54,8 @@ package enum Exclusion: Hashable, Sendable {
     case left
     /// The members of a view decided on the next without it.
     case replaced(view: UInt64)
+    /// The members of a view decided on the next without it, because it delayed them.
+    case demoted(view: UInt64)
     /// The node was away for so long that no member still has the decision of its view.
     case forgotten(view: UInt64)
 }

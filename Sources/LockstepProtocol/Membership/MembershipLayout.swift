@@ -47,9 +47,15 @@ package struct MembershipLayout: Hashable, Sendable {
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
     /// This node's ``MembershipSettings/timeout``. Members differ in it while a release changes it.
     var timeout: Int { start + 64 + Peer.countMax * 8 }
+    /// The three sets of this node's ``Complaints``.
+    var observed: Int { timeout + 8 }
+    var slow: Int { timeout + 16 }
+    var demotable: Int { timeout + 24 }
+    /// 1 while this node is in a long step: ``MembershipMachine/noteBusy(_:)``.
+    var busy: Int { timeout + 32 }
 
     /// The range that a heartbeat changes.
-    package var pulse: Range<Int> { start..<timeout + 8 }
+    package var pulse: Range<Int> { start..<busy + 8 }
 
     var record: CheckedBlock {
         CheckedBlock(start: pulse.upperBound, capacity: 3 + (MemberRecord.infoMax + 7) / 8)

@@ -2,15 +2,20 @@ import LockstepFabric
 
 // Rules 4 to 6: choosing a leader, promising, proposing, accepting and deciding.
 extension MembershipMachine {
-    /// The lowest rank that votes, that this member hears and that hears a majority.
+    /// The lowest rank that may lead. In a lasting dispute, the members with the fewest suspects come first.
     var leader: Int? {
-        view.members.indices.first { rank in
-            let member = view.members[rank]
-            guard member.votes, hears(member) else { return false }
-            guard let row = row(of: member) else { return false }
-            let suspects = member == me ? suspects : row.suspects
-            return isMajority(besides: row.dead) { !suspects.contains($0.peer) }
+        let ranks = view.members.indices
+        guard isArbitrating else { return ranks.first { mayLead(view.members[$0]) } }
+        return ranks.filter { mayLead(view.members[$0]) }.min {
+            suspects(of: view.members[$0]).count < suspects(of: view.members[$1]).count
         }
+    }
+
+    /// Returns true if a member votes, is heard by this member, and hears a majority.
+    private func mayLead(_ member: MemberRecord) -> Bool {
+        guard member.votes, hears(member), let row = row(of: member) else { return false }
+        let suspects = suspects(of: member)
+        return isMajority(besides: row.dead) { !suspects.contains($0.peer) }
     }
 
     var highestPromise: UInt64 {

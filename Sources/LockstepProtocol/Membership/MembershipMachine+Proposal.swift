@@ -16,7 +16,7 @@ extension MembershipMachine {
     /// Returns a new proposal; nil if it would lack a majority or a member with the state, or if a member that is left
     /// out may still answer queries.
     mutating func fresh(from followers: [MemberRecord]) -> Decision? {
-        let compatible = compatible(followers)
+        guard let compatible = compatible(followers) else { return nil }
         // A member that leaves voluntarily takes part in this decision, so it counts.
         guard isMajority(besides: dead, { compatible.contains($0) }) || !rules.contains(.quorum) else { return nil }
         guard let reports = reports(of: compatible) else { return nil }
@@ -27,13 +27,19 @@ extension MembershipMachine {
         leavers = leavers.subtracting(lastReplicas(in: receivedAtWedge, of: compatible, leavers))
         // Leavers stay for another view unless most of the remaining voters have the state.
         if surplus(of: compatible.filter({ !leavers.contains($0.peer) })) <= 0 { leavers = PeerSet() }
-        let survivors = compatible.filter { !leavers.contains($0.peer) }
+        var survivors = compatible.filter { !leavers.contains($0.peer) }
+        // The complaints vouch for a view that loses this one member, and no other.
+        let demoted = survivors.count == view.members.count ? memberToDemote : nil
+        if let demoted, holders(of: reports, missingIn: survivors.filter { $0 != demoted }).isEmpty {
+            survivors.removeAll { $0 == demoted }
+        }
         guard hasHolder(survivors), !mayBeRead(without: survivors) else { return nil }
         let peers = PeerSet(survivors.map(\.peer))
         let dead = PeerSet(bits: compatible.reduce(0) { $0 | (row(of: $1)?.dead.bits ?? 0) })
         var decision = Decision(
             survivors: peers, leavers: leavers, holders: PeerSet(holders(survivors)), dead: dead.subtracting(peers),
             time: hostTime, trims: trims(of: peers, receivedAtWedge))
+        if let demoted { decision.slow = PeerSet([demoted.peer]).subtracting(peers) }
         for newcomer in newcomers(besides: survivors) {
             decision.newcomers.append(newcomer)
             if decision.words.count > layout.capacity { decision.newcomers.removeLast() }
@@ -62,48 +68,6 @@ extension MembershipMachine {
             members.intersection(survivors).isEmpty && !members.subtracting(peers).isEmpty
         }
         return lasting.reduce(PeerSet()) { $0.union($1) }.intersection(leavers)
-    }
-
-    private func suspects(of member: MemberRecord) -> PeerSet {
-        member == me ? suspects : row(of: member)?.suspects ?? PeerSet()
-    }
-
-    private func isAccusation(between one: MemberRecord, and other: MemberRecord) -> Bool {
-        suspects(of: one).contains(other.peer) || suspects(of: other).contains(one.peer)
-    }
-
-    /// Returns true if followers accuse each other, and have done so for less than a timeout. A paused member is
-    /// suspected until it is heard again: no member is left out for that.
-    mutating func mayBeReconciled(_ followers: [MemberRecord]) -> Bool {
-        let isAccused = followers.contains { one in followers.contains { isAccusation(between: one, and: $0) } }
-        ballots.accusedSince = isAccused ? ballots.accusedSince ?? detector.awake : nil
-        return ballots.accusedSince.map { detector.awake - $0 < settings.timeout } ?? false
-    }
-
-    /// Returns followers that do not accuse each other, preferring the leader, then voters in rank order, then the
-    /// rest. If they are no majority, drops the most accused followers instead until no accusation remains.
-    private func compatible(_ followers: [MemberRecord]) -> [MemberRecord] {
-        var taken = [me]
-        for next in followers.filter(\.votes) + followers.filter({ !$0.votes }) where next != me {
-            if !taken.contains(where: { isAccusation(between: $0, and: next) }) { taken.append(next) }
-        }
-        if !isMajority(besides: dead, { taken.contains($0) }) { taken = withoutMostAccused(followers) }
-        return view.members.filter { taken.contains($0) }
-    }
-
-    private func withoutMostAccused(_ followers: [MemberRecord]) -> [MemberRecord] {
-        var rest = followers
-        func accusations(_ member: MemberRecord) -> Int {
-            rest.count { $0 != member && isAccusation(between: $0, and: member) }
-        }
-        while let index = rest.indices.filter({ rest[$0] != me }).max(by: {
-            accusations(rest[$0]) < accusations(rest[$1])
-        }),
-            accusations(rest[index]) > 0
-        {
-            rest.remove(at: index)
-        }
-        return rest
     }
 
     // MARK: - Newcomers
@@ -163,7 +127,7 @@ extension MembershipMachine {
     }
 
     /// Returns the number of voters that have the state of the view, minus the number that do not.
-    private func surplus(of members: [MemberRecord]) -> Int {
+    func surplus(of members: [MemberRecord]) -> Int {
         let voters = members.filter(\.votes)
         return 2 * holders(voters).count - voters.count
     }

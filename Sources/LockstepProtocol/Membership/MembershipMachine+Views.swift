@@ -17,6 +17,8 @@ extension MembershipMachine {
                 view = next
             } else if decision.leavers.contains(me.peer) {
                 phase = .leaving(next: next)
+            } else if decision.slow.contains(me.peer) {
+                return end(.demoted(view: next.number))
             } else {
                 return end(.replaced(view: next.number))
             }
@@ -28,6 +30,7 @@ extension MembershipMachine {
         (view, role, phase, ballots, hasFormed) = (next, .member, .installing, Ballots(), false)
         (isChangeWanted, awaitedHolders) = (false, PeerSet())
         hasLostData = rules.contains(.channel) && next.members.contains { $0 != me && !detector.isConnected($0) }
+        own.write(Complaints())
         own.begin(next.number)
         if firstHolders.contains(me.peer) { own.write(1, at: \.holding, of: next.number) }
         if isJoining { own.write(0, at: layout.ready) }

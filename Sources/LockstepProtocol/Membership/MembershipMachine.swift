@@ -53,6 +53,7 @@ package struct MembershipMachine: ~Copyable {
     /// The groups whose state came after this member had frozen the shards of a view.
     private var restoredLate: (view: UInt64, groups: Set<Int>) = (0, [])
     var ballots = Ballots()
+    var disputes = DisputeHistory()
     var effects: [MembershipEffect] = []
     private var reportedMajority = true
     var hasFormed = false
@@ -78,6 +79,8 @@ package struct MembershipMachine: ~Copyable {
         var retryAt: Int64 = .min
         /// The time since which members that this one hears have accused each other.
         var accusedSince: Int64?
+        /// The time since which this member has been wedged and has heard a majority.
+        var wedgedAt: Int64?
     }
 
     /// Creates the machine of a member of the first view, or of a learner that follows from `view` on.
@@ -165,6 +168,7 @@ package struct MembershipMachine: ~Copyable {
         own.write(1, at: \.wedged, of: view.number)
         promise(max(highestPromise, UInt64(leader ?? rank) + 1))
         phase = .wedged
+        ballots.wedgedAt = detector.awake
     }
 
     /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a
@@ -209,6 +213,7 @@ package struct MembershipMachine: ~Copyable {
         grantsEnd = nil
         takeGrants()
         noteSuspects()
+        if phase == .wedging || phase == .wedged { noteDisputes() }
         observe()
         if detector.isBeatDue() { beat() }
         while advance() { observe() }
@@ -287,6 +292,7 @@ package struct MembershipMachine: ~Copyable {
         }
         if hasMajority != reportedMajority {
             reportedMajority = hasMajority
+            if phase == .wedged { ballots.wedgedAt = detector.awake }
             effects.append(.majority(hasMajority))
         }
     }
@@ -294,7 +300,8 @@ package struct MembershipMachine: ~Copyable {
     /// Rule 3: wedges on any suspicion or lost data, when any member has wedged, or to lead a change.
     private mutating func wedgeIfNeeded() -> Bool {
         let isWedgedElsewhere = view.members.contains { slot(of: $0)?.isWedged == true }
-        let wantsChange = hasFormed && leader == rank && wantsChange
+        // The member to demote may be the reason why the view has not formed.
+        let wantsChange = leader == rank && (hasFormed && wantsChange || memberToDemote != nil)
         guard hasLostData || !suspects.isEmpty || isWedgedElsewhere || wantsChange else { return false }
         phase = .wedging
         effects.append(.wedge(view: view.number))

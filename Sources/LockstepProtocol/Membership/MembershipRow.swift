@@ -13,7 +13,15 @@ struct MembershipRow {
     var stall: UInt64 { mirror.loadAcquiring(layout.stall) }
     var wallClock: UInt64 { mirror.loadAcquiring(layout.wallClock) }
     var timeout: Int64 { Int64(clamping: mirror.loadAcquiring(layout.timeout)) }
+    var isBusy: Bool { mirror.loadAcquiring(layout.busy) == 1 }
     func echo(of peer: Peer) -> Echo { Echo(word: mirror.loadAcquiring(layout.echo(of: peer))) }
+
+    var complaints: Complaints {
+        Complaints(
+            observed: PeerSet(bits: mirror.loadAcquiring(layout.observed)),
+            slow: PeerSet(bits: mirror.loadAcquiring(layout.slow)),
+            demotable: PeerSet(bits: mirror.loadAcquiring(layout.demotable)))
+    }
 
     /// The record of a learner that wants to be a member.
     var newcomer: MemberRecord? {
@@ -85,6 +93,13 @@ struct OwnMembershipRow {
     mutating func write(_ word: UInt64, at offset: Int) {
         region.storeReleasing(word, at: offset)
         push(head: layout.pulse)
+    }
+
+    mutating func write(_ complaints: Complaints) {
+        guard complaints != reader.complaints else { return }
+        write(complaints.observed.bits, at: layout.observed)
+        write(complaints.slow.bits, at: layout.slow)
+        write(complaints.demotable.bits, at: layout.demotable)
     }
 
     mutating func write(_ record: MemberRecord) {
