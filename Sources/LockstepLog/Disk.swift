@@ -39,6 +39,20 @@ package protocol Disk: Sendable {
 extension Disk {
     package var isExposed: Bool { false }
     package var freeBytes: Int? { nil }
+
+    /// Calls `body` with a closure that writes and syncs one block of a scratch file, as a commit does with the log.
+    package func withTrialWrite<Value>(_ body: (_ write: () throws -> Void) throws -> Value) throws -> Value {
+        let name = "probation"
+        let file = try open(name, forWriting: true, isDirect: true)
+        // A file that stays is used again by the next trial.
+        defer { try? remove(name) }
+        let block = BlockBuffer()
+        block.append(zeros: BlockBuffer.alignment)
+        return try body {
+            try file.write(block.bytes, at: 0)
+            try file.sync()
+        }
+    }
 }
 
 /// An open file, which is closed when it is released.

@@ -81,6 +81,12 @@ package struct Setting: Sendable {
             "failureTimeout", \.failureTimeout, Formats.duration, default: "100ms",
             "How long a member may be silent before the other members exclude it."),
         Setting(
+            "lagLimit", \.lagLimit, Formats.duration, default: "20ms",
+            "How far a member may be behind the majority before it counts as slow."),
+        Setting(
+            "quarantineTime", \.quarantineTime, Formats.duration, default: "10s",
+            "How long a node stays out after its first demotion."),
+        Setting(
             "stallTimeout", \.stallTimeout, Formats.duration, default: "10s",
             "How long one update may block a poller before the node leaves the cluster."),
         Setting(

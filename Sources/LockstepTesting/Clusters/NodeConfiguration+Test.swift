@@ -14,6 +14,8 @@ extension NodeConfiguration {
             var configuration = NodeConfiguration(cluster: cluster, name: nodeName(place), expecting: count)
             // Many nodes share this process and its cores; one that is starved must not look like one that is dead.
             configuration.failureTimeout = .seconds(2)
+            // A test may cut a node off many times in a minute.
+            configuration.quarantineTime = .zero
             configuration.key = key
             return configuration
         }

@@ -37,6 +37,8 @@ struct SettingsTests {
         (expected.role, expected.labels, expected.rejoin) = (.reader, ["zone": "z", "rack": "r"], .automatically)
         (expected.joinTimeout, expected.leaveTimeout) = (.seconds(3600), .seconds(120))
         (expected.callTimeout, expected.failureTimeout) = (.seconds(3), .milliseconds(40))
+        expected.lagLimit = .milliseconds(80)
+        expected.quarantineTime = .seconds(7)
         (expected.stallTimeout, expected.diskTimeout) = (.seconds(5), .seconds(6))
         (expected.memoryLimitBytes, expected.regionBytes, expected.ringBytes) = (2 << 30, 64 << 20, 8192)
         expected.pollers = .numaNodes([0, 1])
@@ -44,6 +46,7 @@ struct SettingsTests {
             "LISTEN": "a.shop:1", "SEEDS": "a.shop:1, [fd00::7]:2", "FABRIC": "verbs:mlx5_0:2", "SECURITY": "tls:/tls",
             "KEY_FILE": "/key", "DATA_DIRECTORY": "/data", "MONITORING": "0.0.0.0:3", "ROLE": "reader",
             "LABELS": "zone=z,rack=r", "REJOIN": "automatically", "JOIN_TIMEOUT": "1h", "LEAVE_TIMEOUT": "2m",
+            "LAG_LIMIT": "80ms", "QUARANTINE_TIME": "7s",
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
             "MONITORING_PASSWORD": "sesame",

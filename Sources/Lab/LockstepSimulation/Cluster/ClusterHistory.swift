@@ -57,7 +57,7 @@ package struct ClusterHistory {
     mutating func note(_ exclusion: Exclusion, of member: MemberRecord, in last: UInt64) throws(Violation) {
         switch exclusion {
         case .left: break
-        case .replaced(let number):
+        case .replaced(let number), .demoted(let number):
             exclusions[number, default: []].insert(member)
             if let view = views[number] { try check(member, isNotIn: view) }
         case .forgotten(let number):

@@ -419,7 +419,8 @@ extension View {
                 joined: members(installation.joined, of: installation.view),
                 left: members(installation.left, of: installation.previous),
                 failed: members(installation.failed, of: installation.previous),
-                silent: members(installation.silent, of: installation.previous))
+                silent: members(installation.silent, of: installation.previous),
+                slow: members(installation.slow, of: installation.previous))
         }
         self.init(
             number: view.number, members: members(view.members, of: view), rank: view.rank(of: me) ?? 0, change: change)

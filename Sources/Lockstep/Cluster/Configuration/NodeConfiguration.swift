@@ -29,6 +29,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.
     public var monitoring: Monitoring?
     /// The time for which ``Node/join(_:logger:progress:)`` waits for the other nodes.
+    ///
+    /// The time does not run while the members keep this node out as slow (``JoinProgress/keptOut``), unless ``rejoin`` is `.never`.
+    /// Such a node has to stay in reach, because the quorum may need it at any moment.
     public var joinTimeout: Duration = .seconds(30)
     /// The time for which a call waits for its group to be hosted everywhere, for room in the ring, and for its result.
     public var callTimeout: Duration = .seconds(30)
@@ -43,6 +46,14 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// processor, because the host is busy, is given up to twenty times as long. Members may differ in it while a release
     /// changes it: the shortest value then decides when a member is suspected.
     public var failureTimeout: Duration = .milliseconds(100)
+    /// The time by which a member may be behind the majority without counting as slow: 1 millisecond to an hour.
+    ///
+    /// A cluster with durable groups demotes a member that is further behind for a quarter of the time: the member leaves the view
+    /// until it is fast again. Raise the limit on all nodes if one of them is meant to be far away, or to have a slower disk.
+    public var lagLimit: Duration = .milliseconds(20)
+    /// The time for which the members keep a node out after its first demotion: 0 to 10 minutes. The time doubles with each further
+    /// demotion, up to 10 minutes. A node that the quorum needs returns at once.
+    public var quarantineTime: Duration = .seconds(10)
     /// The node's role in its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
     public var role = NodeRole.member
     /// The node's location and other attributes for placement: at most ``NodeLabels/countMax`` labels.
@@ -141,6 +152,12 @@ public struct NodeConfiguration: Sendable, Hashable {
         )
         try Self.require(
             diskTimeout >= .milliseconds(20), "`diskTimeout` is \(diskTimeout); it must be 20 milliseconds or more.")
+        try Self.require(
+            lagLimit >= .milliseconds(1) && lagLimit <= .seconds(3600),
+            "`lagLimit` is \(lagLimit); it must be 1 millisecond to an hour.")
+        try Self.require(
+            quarantineTime >= .zero && quarantineTime <= Quarantine.durationMax,
+            "`quarantineTime` is \(quarantineTime); it must be 0 to 10 minutes.")
         try Self.require(dataDirectory != "", "`dataDirectory` is empty; it must be a path, or nil.")
         try Self.require(
             mirror == nil || dataDirectory != nil || !role.hosts,

@@ -5,7 +5,7 @@ public struct GroupView: Sendable, Hashable {
     /// The replicas, in rank order.
     public let replicas: [View.Member]
     /// The change of replicas since the last view in which the group was active. Joining replicas are about to get the
-    /// state.
+    /// state. A demoted replica counts as silent here, since both may still run and act.
     public let change: View.Change
 
     /// The members that are no longer replicas, for any reason, in rank order.
@@ -28,7 +28,7 @@ public struct GroupView: Sendable, Hashable {
         self.replicas = replicas
         self.change = View.Change(
             time: change.time, joined: replicas.filter { !former.contains($0.incarnation) },
-            left: gone(\.left), failed: gone(\.failed), silent: gone(\.silent)
+            left: gone(\.left), failed: gone(\.failed), silent: gone(\.silent) + gone(\.slow)
         )
     }
 }

@@ -11,10 +11,13 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
     /// The names of the present nodes that are still members of a view that has lost its majority. No new cluster begins
     /// until they have left that view.
     public internal(set) var withoutMajority: [String] = []
+    /// The reason why a running cluster does not admit the node yet: a quarantine, or a slow disk or link. Nil at other times.
+    public internal(set) var keptOut: String?
 
     /// Such as `1 of 3 nodes here (a). Durable groups wait for b, c: …`.
     public var description: String {
-        (["\(present.count) of \(expected) nodes here (\(present.joined(separator: ", ")))."] + advice)
+        if let keptOut { return keptOut }
+        return (["\(present.count) of \(expected) nodes here (\(present.joined(separator: ", ")))."] + advice)
             .joined(separator: " ")
     }
 

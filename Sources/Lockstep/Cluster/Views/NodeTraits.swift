@@ -11,6 +11,8 @@ package struct NodeTraits: Sendable, Hashable, Codable {
     var rdma: RDMAReach?
     /// The number of the node's pollers.
     var pollers = 1
+    /// True if the node was excluded, and has come back without a restart.
+    package var hasRejoined = false
 
     package init() {}
 

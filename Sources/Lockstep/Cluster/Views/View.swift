@@ -29,13 +29,18 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         /// The members that were no longer heard and may still run (stopped or cut off), as they were in the view
         /// before.
         public let silent: [Member]
+        /// The members that were demoted because they delayed the others, as they were in the view before. They still run.
+        public let slow: [Member]
 
-        package init(time: Timestamp, joined: [Member], left: [Member], failed: [Member], silent: [Member]) {
+        package init(
+            time: Timestamp, joined: [Member], left: [Member], failed: [Member], silent: [Member], slow: [Member] = []
+        ) {
+            self.slow = slow
             (self.time, self.joined, self.left, self.failed, self.silent) = (time, joined, left, failed, silent)
         }
 
         /// All members that are gone, in the order of their ranks in the view before.
-        public var gone: [Member] { (left + failed + silent).sorted { $0.rank < $1.rank } }
+        public var gone: [Member] { (left + failed + silent + slow).sorted { $0.rank < $1.rank } }
     }
 
     /// A node in a view.

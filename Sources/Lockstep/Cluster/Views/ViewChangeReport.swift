@@ -21,6 +21,8 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public let failed: [String]
     /// The members that were not heard any more.
     public let silent: [String]
+    /// The members that were demoted, because they delayed the others.
+    public let slow: [String]
     /// The name of the member that led the change, as far as this node knows.
     public let leader: String?
     /// The ballot in which the change was led, as far as this node knows. A high one means that several members tried
@@ -83,7 +85,7 @@ extension ViewChangeReport: CustomStringConvertible {
     public var summary: String {
         let names = [
             joined.isEmpty ? nil : "with \(joined.joined(separator: ", "))",
-            text(left, "left"), text(failed, "died"), text(silent, "silent"),
+            text(left, "left"), text(failed, "died"), text(silent, "silent"), text(slow, "slow"),
         ].compactMap { $0 }
         return names.isEmpty ? "of the same members" : names.joined(separator: ", ")
     }
@@ -110,6 +112,7 @@ extension ViewChangeReport {
         left = installation.left.map(name)
         failed = installation.failed.map(name)
         silent = installation.silent.map(name)
+        slow = installation.slow.map(name)
         leader = trace.leader.map(name)
         ballot = trace.ballot
         steps = trace.marks.compactMap { mark in

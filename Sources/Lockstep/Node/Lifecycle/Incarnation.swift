@@ -51,7 +51,7 @@ final class Incarnation: Sendable {
     ) async throws
         -> Incarnation
     {
-        let deadline = configuration.joinTimeout.deadline
+        let deadline = JoinDeadline(configuration)
         if configuration.mirror != nil, configuration.role.hosts { _ = try LinkedModules.mirror() }
         var log: NodeLog?
         if let path = configuration.dataDirectory {
@@ -77,7 +77,8 @@ final class Incarnation: Sendable {
     }
 
     private static func joinOnce(
-        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, _ founding: Founding, deadline: Int64,
+        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, _ founding: Founding,
+        deadline: JoinDeadline,
         _ logger: Logger
     ) async throws -> Incarnation {
         let resources = try NodeResources(configuration, log: log)

@@ -1,5 +1,6 @@
 import LockstepFabric
 import LockstepProtocol
+import Logging
 
 /// A node's attempt to join a running cluster. The node follows the views of the members, which admit it as soon as all
 /// of them know it.
@@ -8,15 +9,54 @@ struct Candidacy {
     let rendezvous: Rendezvous
     /// The members of the cluster when this node found it.
     let members: [MeshNode]
-    let deadline: Int64
+    let deadline: JoinDeadline
 
     private var mesh: Mesh { rendezvous.mesh }
 
     /// The interval between checks of the members' messages.
     private static let pause = Duration.milliseconds(2)
     private static let looksPerQuestion = 25
+    /// The time between two warnings of a node that is kept out.
+    private static let warningInterval = Duration.seconds(15)
 
     private typealias TryAgain = Rendezvous.TryAgain
+
+    /// Waits until the members no longer keep this node out.
+    ///
+    /// - Parameter report: Called when the reason for the wait changes, and with nil at its end.
+    func pass(_ probation: Probation, after former: UInt64?, logger: Logger, report: (String?) -> Void) async throws {
+        var reported: String?
+        var nextWarning = Int64.min
+        defer { if reported != nil { report(nil) } }
+        while true {
+            let reached = reachMembers()
+            switch try await probation.standing(of: mesh.own.name, after: former, among: reached) {
+            case .admitted:
+                return
+            case .keptOut(let reason):
+                try deadline.noteKeptOut(because: reason)
+                if exchange(&reported, with: reason) != reason { report(reason) }
+                guard now() >= nextWarning else { break }
+                nextWarning = Self.warningInterval.deadline
+                logger.warning("the members keep this node out", metadata: ["reason": "\(reason)"])
+            case .unknown:
+                break
+            }
+            try await rest()
+        }
+    }
+
+    /// Asks for the present view, and returns the incarnations of the members that are connected.
+    private func reachMembers() -> [UInt64] {
+        // A malformed record has no address, so the join fails at its deadline.
+        let nodes = inbox.told?.members.compactMap { try? $0.node } ?? members
+        var reached: [UInt64] = []
+        for node in nodes {
+            if inbox.mirror(of: node.id) == nil { mesh.connect(to: node) } else { reached.append(node.id) }
+        }
+        ask(reached)
+        return reached
+    }
 
     /// Learns the view, and takes a place that none of its members has.
     func begin() async throws -> (me: MemberRecord, view: MembershipView) {
@@ -93,7 +133,7 @@ struct Candidacy {
     }
 
     private func rest() async throws {
-        guard now() < deadline else {
+        guard now() < deadline.time else {
             throw LockstepError(
                 .joinTimedOut,
                 """

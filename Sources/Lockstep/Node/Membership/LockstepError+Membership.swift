@@ -23,6 +23,14 @@ extension LockstepError {
                 replicas have stopped. \(Self.howToComeBack)
                 """
             )
+        case .demoted(let view):
+            self.init(
+                .excluded,
+                """
+                This node was demoted, because it delayed the other members, which have gone on to view \(view) without it. Check \
+                its disk, its network and its processor limit. \(Self.howToComeBack)
+                """
+            )
         case .forgotten:
             self.init(
                 .excluded,

@@ -47,5 +47,6 @@ extension View.Change {
         left = try members(installation.left, of: installation.previous)
         failed = try members(installation.failed, of: installation.previous)
         silent = try members(installation.silent, of: installation.previous)
+        slow = try members(installation.slow, of: installation.previous)
     }
 }

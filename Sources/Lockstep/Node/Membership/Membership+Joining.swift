@@ -10,11 +10,14 @@ extension Membership {
     /// - Throws: ``Rendezvous/TryAgain`` if it has to be tried again, with new resources.
     static func join(
         _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil,
-        founding: Founding = Founding(), deadline: Int64,
+        founding: Founding = Founding(), deadline: JoinDeadline,
         logger: Logger
     ) async throws -> Membership {
         let inbox = MeshInbox()
-        let rendezvous = try await meet(configuration, resources.region, inbox, founding, deadline: deadline, logger)
+        let rendezvous = try await meet(
+            configuration, resources.region, inbox, founding, isRejoining: feed != nil, deadline: deadline.time, logger)
+        let probation = Probation(pollers: resources.pollers, mesh: rendezvous.mesh)
+        inbox.serve(probation)
         func start(_ me: MemberRecord, in view: MembershipView) throws -> Membership {
             try Membership(me, in: view, configuration, resources, rendezvous, inbox, feed: feed, logger: logger)
         }
@@ -26,6 +29,13 @@ extension Membership {
                 membership = try start(view.members[rank], in: view)
             case .candidate(_, let members):
                 let candidacy = Candidacy(inbox: inbox, rendezvous: rendezvous, members: members, deadline: deadline)
+                try await candidacy.pass(probation, after: feed?.current.me.incarnation, logger: logger) { reason in
+                    var progress = JoinProgress(
+                        present: members.map(\.name) + [configuration.name], expected: configuration.expecting,
+                        missing: [])
+                    progress.keptOut = reason
+                    founding.report(progress)
+                }
                 let (me, view) = try await candidacy.begin()
                 membership = try start(me, in: view)
                 do {
@@ -62,7 +72,7 @@ extension Membership {
 
     private static func meet(
         _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, _ founding: Founding,
-        deadline: Int64,
+        isRejoining: Bool, deadline: Int64,
         _ logger: Logger
     ) async throws -> Rendezvous {
         var request = RendezvousRequest(
@@ -71,6 +81,7 @@ extension Membership {
             key: try configuration.key.load(), logger: logger
         )
         (request.traits, request.founding) = (configuration.traits, founding)
+        request.traits.hasRejoined = isRejoining
         request.period = Discovery.period(for: configuration.failureTimeout)
         do {
             request.network = try await openNetwork(configuration, region, deadline: deadline, logger)

@@ -16,7 +16,10 @@ extension Membership {
         case .formed(let view): logger.debug("every member has the view", metadata: ["view": "\(view)"])
         case .excluded(let exclusion): end(exclusion)
         case .majority(let isHeard): noteMajority(isHeard)
-        case .suspects(let peers): log(.info, "members are not heard", naming: peers)
+        case .suspects(let peers):
+            log(.info, "members are not heard", naming: peers)
+            // The leader may be waiting until all members agree on the suspects.
+            if !peers.isEmpty { fabric.notify(machine.view.peers, of: Doorbell.all) { true } }
         case .awaits(let peers):
             limitWait(for: peers)
             log(

@@ -43,6 +43,12 @@ public actor Membership {
     /// The reports of the last 16 view changes, as this node saw them, the latest last.
     public private(set) var changes: [ViewChangeReport] = []
 
+    /// The nodes that were put in quarantine and have not returned, by name.
+    public var quarantines: [Quarantine] { resources.pollers.quarantines }
+
+    /// The names of the members of which a majority complains. They stay in the view as long as the cluster needs them.
+    public var slowMembers: [String] { ending == nil ? machine.slowMembers.map(\.name) : [] }
+
     /// The view that this node is in, or was in last.
     public nonisolated var view: View { feed.current }
 
@@ -163,6 +169,7 @@ public actor Membership {
         noteDeaths()
         noteStarved()
         exchangeStalls()
+        resources.pollers.reportLags(to: &machine)
         compareClocks()
         let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())

@@ -18,6 +18,7 @@ final class MeshInbox: Sendable {
         /// The members' answers: true if a member lets this node follow its views.
         var answers: [UInt64: Bool] = [:]
         var member: Membership?
+        var probation: Probation?
         var onRemoval: (@Sendable () -> Void)?
     }
 
@@ -47,6 +48,8 @@ final class MeshInbox: Sendable {
             if let message = try? ClusterMessage(bytes) { take(message, from: node, descriptor) }
         case .message(let node, BufferMessage.kind, let bytes, let descriptor):
             state.withLock(\.member)?.resources.pollers.bulk?.take(bytes, from: node, descriptor)
+        case .message(let node, ProbationMessage.kind, let bytes, _):
+            state.withLock(\.probation)?.take(bytes, from: node)
         case .message(let node, let kind, let bytes, _):
             state.withLock(\.member)?.resources.calls.take(kind, bytes, from: node)
         case .failed(let node, _):
@@ -82,6 +85,9 @@ final class MeshInbox: Sendable {
 
     /// Passes all further events on to a membership.
     func serve(_ member: Membership) { state.withLock { $0.member = member } }
+
+    /// Passes the messages about admissions on.
+    func serve(_ probation: Probation) { state.withLock { $0.probation = probation } }
 
     /// Calls `body` when another member tells this node to leave.
     func onRemoval(_ body: @escaping @Sendable () -> Void) { state.withLock { $0.onRemoval = body } }

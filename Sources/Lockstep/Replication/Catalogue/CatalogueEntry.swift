@@ -32,7 +32,7 @@ struct CatalogueEntry: Codable, Sendable {
     private var canary: UInt64?
     /// The first update that a replica has refused, in the last view in which one did.
     private(set) var refused: RefusedUpdate?
-    private var poll = PlacementPoll()
+    private(set) var poll = PlacementPoll()
     /// The places of the rings, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
     /// Nil for a group in memory.
@@ -148,7 +148,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// Enters a view: forgets the members that are not in it, and recomputes the placement.
     mutating func enter(_ view: View, _ members: Set<UInt64>, _ loads: ReplicaLoads) {
         if stage == .active { former = replicas }
-        let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
+        let leftOut = (view.change.map { $0.left + $0.silent + $0.slow } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
         applyFinding(in: view)

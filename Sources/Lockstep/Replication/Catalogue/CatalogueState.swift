@@ -16,6 +16,7 @@ package struct CatalogueState: Codable, Sendable {
     /// The time at which the first group was hosted.
     private(set) var began: Timestamp?
     private(set) var deletions = Deletions()
+    private(set) var quarantines = QuarantineBook()
     /// The shard IDs of deleted groups, which are used again.
     private var freeShardIDs: [Int] = []
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
@@ -123,7 +124,10 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that an operator has drained or removed a node, so that it is no voter of any durable group.
-    mutating func retire(_ name: String) { for group in groups.keys { groups[group]?.durable?.retire(name) } }
+    mutating func retire(_ name: String) {
+        for group in groups.keys { groups[group]?.durable?.retire(name) }
+        quarantines.forget(name)
+    }
 
     /// Returns true if a durable group has a voter of this name.
     func hasVoter(_ name: String) -> Bool { groups.values.contains { $0.durable?.hasVoter(name) == true } }
@@ -152,6 +156,7 @@ package struct CatalogueState: Codable, Sendable {
         leaving.formIntersection(members)
         removeDeleted()
         deletions.enter(view)
+        if let change = view.change { quarantines.note(change, countsSilence: hasDurableGroups) }
     }
 
     /// Records that a member will host no further group of its release.
@@ -238,6 +243,25 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns the way that this node's calls of a group take.
     func way(to group: GroupID, in view: View) -> CallWay {
         groups[group.name]?.way(of: view.me.incarnation) ?? .ownReplica
+    }
+
+    // MARK: - Slow members
+
+    /// True if a group is durable. Only then can a cluster that has lost its majority begin again with a demoted node.
+    var hasDurableGroups: Bool { groups.values.contains { $0.durable != nil } }
+
+    /// Returns true if the cluster and all its groups go on without a member that lags: the guard.
+    ///
+    /// - Parameter expected: The number of configured nodes.
+    func mayDemote(_ member: View.Member, isStuck: Bool, in view: View, expected: Int) -> Bool {
+        guard isStuck || hasDurableGroups && !needsMembers(in: view, expected: expected) else { return false }
+        let rest = view.members.count { $0 != member && !leaving.contains($0.incarnation) }
+        return 2 * rest > expected && groups.values.allSatisfy { $0.canSpare(member, isStuck: isStuck, in: view) }
+    }
+
+    /// Returns true if any node is admitted at once, however slow it is: the pardon.
+    func needsMembers(in view: View, expected: Int) -> Bool {
+        2 * (view.members.count - leaving.count) <= expected || groups.values.contains { $0.lacksMembers(in: view) }
     }
 
     // MARK: - Derived state

@@ -29,7 +29,9 @@ final class DurableReplica: Replica {
     /// One bit for the place of each holder; nil until the holder set is established.
     private(set) var holders: UInt64?
     /// True if the holder set is thin, so that entries wait for their marks.
-    private var awaitsMarks = false
+    private(set) var awaitsMarks = false
+    /// Whether each proposed holder has recorded its vote, by its place; empty unless the group waits for votes.
+    private(set) var hasVoted: [Int: Bool] = [:]
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
     /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
@@ -322,6 +324,10 @@ final class DurableReplica: Replica {
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
+        hasVoted = [:]
+        for place in places where entry.stage == .voting {
+            hasVoted[place] = !entry.waits(for: replicas[place].incarnation)
+        }
         awaitsMarks = entry.vote.sets.last?.isThin == true && log.node.rules.contains(.mark)
         if former != holders { queue.mark() }
         requiredVerdict = entry.vote.requiredVerdict

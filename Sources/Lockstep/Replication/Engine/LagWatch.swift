@@ -6,12 +6,15 @@ struct LagWatch {
         let member: Int
         let positions: UInt64
         let nanoseconds: Int64
+        /// The time for which the member has been behind without any progress, in nanoseconds.
+        let standstill: Int64
     }
 
     /// The position that a lagging member has to reach, and when its lag was noticed.
     private struct Goal {
         let position: UInt64
         let since: Int64
+        var movedAt: Int64
     }
 
     /// The least time between two checks, in nanoseconds, since one is tried after each sleep.
@@ -32,7 +35,9 @@ struct LagWatch {
             if received[member] == most {
                 goals[member] = nil
             } else if goals[member].map({ received[member] >= $0.position }) ?? true {
-                goals[member] = Goal(position: most, since: now)
+                goals[member] = Goal(position: most, since: now, movedAt: now)
+            } else if received[member] != self.received[member] {
+                goals[member]?.movedAt = now
             }
         }
         self.received = received
@@ -44,7 +49,11 @@ struct LagWatch {
         let most = received.max() ?? 0
         return goals.enumerated()
             .compactMap { member, goal in
-                goal.map { Lag(member: member, positions: most - received[member], nanoseconds: now - $0.since) }
+                goal.map {
+                    Lag(
+                        member: member, positions: most - received[member], nanoseconds: now - $0.since,
+                        standstill: now - $0.movedAt)
+                }
             }
             .sorted { $0.positions > $1.positions }
     }

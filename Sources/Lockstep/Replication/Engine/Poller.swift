@@ -19,6 +19,7 @@ package final class Poller: SerialExecutor {
     /// The poller's current activity.
     let progress = PollerProgress()
     let lease: Lease
+    let lags: LagBoard
     let loopLock = LoopLock()
     private let inbox = Mutex(Inbox())
     private let waker: FabricWaker
@@ -52,7 +53,11 @@ package final class Poller: SerialExecutor {
         var jobs: Deque<Job> = []
     }
 
-    init(index: Int = 0, home: PollerHome = PollerHome(), waker: FabricWaker, lease: Lease = Lease()) {
+    init(
+        index: Int = 0, home: PollerHome = PollerHome(), waker: FabricWaker, lease: Lease = Lease(),
+        lags: LagBoard = LagBoard()
+    ) {
+        self.lags = lags
         (self.index, self.home, self.waker, self.lease) = (index, home, waker, lease)
     }
 

@@ -7,6 +7,7 @@ extension PollerLoop {
     /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
     func wedge() -> [ReceivedAtWedge] {
         isWedged = true
+        delayMeter.endView()
         endSpreading()
         defer { poller.progress.endShard() }
         return shards.value.engines.enumerated().compactMap { shard, engine in
@@ -183,6 +184,7 @@ extension PollerLoop {
         answerLeaveWaiters()
         guard catalogue.isWhole else { return }
         onCatalogue?(catalogue.state, view)
+        if let book = ownCatalogue?.state.quarantines { poller.lags.quarantineBook.withLock { $0 = book } }
         reportEnds()
         let engines = changed.compactMap { shards.value[$0] }
         for engine in engines where !engine.value.hasFailed {
@@ -190,6 +192,7 @@ extension PollerLoop {
             // A holder votes after it has logged the view, which it does at the view's end if it had wedged before.
             if !engine.value.isActive, entry.isHolder(view.me.incarnation) { continue }
             engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
+            if entry.stage == .voting { delayMeter.watch(engine.value.queue.shard) }
         }
         for engine in engines {
             guard let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),

@@ -30,6 +30,7 @@ package final class PollerLoop {
     @exclusivity(unchecked) var relay: BlockRelay?
     /// The poller's shards; the first is the catalogue's.
     let shards = ThreadBound(ShardTable())
+    let delayMeter: DelayMeter
     private let work = ThreadBound(Poller.Work())
     private let spinner: ThreadBound<Spinner>
     private let near = ThreadBound(Near())
@@ -94,6 +95,7 @@ package final class PollerLoop {
         self.membership = membership
         (self.rules, self.bulk) = (rules, bulk)
         deferredView = DeferredView(patience, on: poller)
+        delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
         let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
@@ -219,6 +221,7 @@ package final class PollerLoop {
 
     private func turn(_ engine: ThreadBound<ShardEngine>.Place, _ shard: Int, looksForAnswers: Int = 0) -> Bool {
         near.value.isDelivering = true
+        delayMeter.watch(shard)
         poller.progress.begin(shard: shard)
         let hasWorked = engine.value.turn(fabric, looksForAnswers: looksForAnswers, isLent: near.value.isLent)
         poller.progress.endShard()
@@ -418,7 +421,7 @@ package final class PollerLoop {
                 guard !poller.isWorkLeft else { break }
                 guard engine.value.isAwaited else { return true }
                 shards.value.noteAwaited(shard)
-                return engine.value.deadline ?? .max >= sleepLimit
+                return min(engine.value.deadline ?? .max, delayMeter.deadline) >= sleepLimit
             }
         }
         // The last turn may have left work that only the thread may do.
@@ -597,7 +600,8 @@ package final class PollerLoop {
     // MARK: - Deadlines
 
     private var deadline: Int64? {
-        var least = isFirst ? membership.callDeadline ?? .max : .max
+        var least = delayMeter.deadline
+        if isFirst, let deadline = membership.callDeadline { least = min(least, deadline) }
         forEachAwaited { least = min(least, $0.value.deadline ?? .max) }
         return least == .max ? nil : least
     }
@@ -613,6 +617,7 @@ package final class PollerLoop {
     private func expire() {
         let now = Lockstep.now()
         if isFirst { membership.expireCalls(at: now) }
+        if delayMeter.deadline <= now { delayMeter.sample(self, at: now) }
         forEachAwaited { engine in
             engine.value.watchLags(at: now)
             guard let deadline = engine.value.deadline, deadline <= now else { return }

@@ -31,14 +31,15 @@ package final class Pollers: Sendable {
     /// Creates one poller for each channel of the region.
     package init(
         _ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil,
-        patience: ViewPatience = ViewPatience()
+        patience: ViewPatience = ViewPatience(), lagLimits: LagLimits = LagLimits()
     ) {
         self.patience = patience
         (self.log, self.bulk) = (log, bulk)
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
+        let lags = LagBoard(lagLimits, log: log)
         all = homes.enumerated().map { index, home in
-            Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease)
+            Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags)
         }
         tasks = all.map { PollerTasks($0) }
     }
@@ -48,6 +49,8 @@ package final class Pollers: Sendable {
     var others: ArraySlice<Poller> { all.dropFirst() }
     /// The node's lease, shared by all pollers: while it holds, the other members do not go on without this node.
     package var lease: Lease { first.lease }
+    /// The complaints of all pollers about slow members.
+    var lags: LagBoard { first.lags }
 
     // MARK: - The poller of a group
 

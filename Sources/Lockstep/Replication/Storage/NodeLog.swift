@@ -25,6 +25,8 @@ package final class NodeLog: Sendable {
     let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.
     let writes = DurationHistogram(DurationHistogram.writesName)
+    /// The time that the last batches and changes took, in nanoseconds. It rises at once, and falls within some writes.
+    let writeTime = Atomic<Int64>(0)
     /// The number of loaded groups, and the bytes that their next snapshots are expected to write.
     private let snapshotCosts = Mutex((groups: 0, bytes: 0))
     private let state = Mutex(State())
@@ -304,10 +306,16 @@ package final class NodeLog: Sendable {
             }
             switch work.first {
             case nil: sleeper.sleep(since: wakes)
-            case .append: try append(work)
-            case .change: try apply(work)
+            case .append: try timing { try append(work) }
+            case .change: try timing { try apply(work) }
             }
         }
+    }
+
+    private func timing(_ write: () throws -> Void) rethrows {
+        let start = now()
+        try write()
+        writeTime.store(max(now() - start, writeTime.load(ordering: .relaxed) / 4 * 3), ordering: .relaxed)
     }
 
     /// Takes the next records, or the next changes; nil when the log has ended.

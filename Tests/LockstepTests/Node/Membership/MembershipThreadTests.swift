@@ -13,7 +13,8 @@ struct MembershipThreadTests {
         var resources = try NodeResources(configuration)
         resources.holdLife = { _ in throw FabricError.system("set_robust_list", EPERM, mend: "Allow the call.") }
         let error = await #expect(throws: LockstepError.self) {
-            try await Membership.join(configuration, resources, deadline: .max, logger: LogLines().logger)
+            try await Membership.join(
+                configuration, resources, deadline: JoinDeadline(configuration), logger: LogLines().logger)
         }
         #expect(error?.code == .unsupportedHost)
         #expect(error?.message.contains("set_robust_list") == true)

@@ -1,0 +1,36 @@
+/// The limits by which a node judges the speed of members. Times are in nanoseconds.
+package struct LagLimits: Sendable {
+    /// The lag that always counts as normal: ``NodeConfiguration/lagLimit``.
+    let lag: Int64
+    /// The time after which a member that lags without any progress is stuck.
+    let standstill: Int64
+    /// The length of a node's first quarantine: ``NodeConfiguration/quarantineTime``.
+    let quarantine: Int64
+    /// The number of configured nodes, of which a demotion leaves a majority.
+    let expectedNodes: Int
+
+    package init(
+        lag: Duration = .milliseconds(20), standstill: Duration = .seconds(1), quarantine: Duration = .seconds(10),
+        expectedNodes: Int = 1
+    ) {
+        self.expectedNodes = expectedNodes
+        self.lag = lag.nanoseconds
+        self.standstill = standstill.nanoseconds
+        self.quarantine = quarantine.nanoseconds
+    }
+
+    /// The period over which a member's delays are added up.
+    var window: Int64 { 3 * standstill }
+    /// The time between two readings of the counters of a busy group.
+    var sampleInterval: Int64 { min(lag / 2, verdictInterval) }
+    /// The time between two verdicts on the members.
+    var verdictInterval: Int64 { standstill / 10 }
+}
+
+extension NodeConfiguration {
+    var lagLimits: LagLimits {
+        // A member that may be silent for a time may also stand still for that time.
+        let standstill = max(.seconds(1), failureTimeout, lagLimit * 10)
+        return LagLimits(lag: lagLimit, standstill: standstill, quarantine: quarantineTime, expectedNodes: expecting)
+    }
+}

@@ -1,0 +1,257 @@
+import LockstepFabric
+import LockstepLog
+import LockstepProtocol
+import Synchronization
+
+/// Decides when a node asks to be a member: after its quarantine, and once its disk and its links are about as fast as those of the
+/// members. On a member it answers the questions of such nodes. `docs/internals/slow-members.md` has the rules.
+package final class Probation: Sendable {
+    /// The result of one look at a node's admission.
+    package enum Standing: Equatable, Sendable {
+        /// No member has answered, or the first trial is still running.
+        case unknown
+        /// The node has to wait, for the reason in this sentence.
+        case keptOut(String)
+        case admitted
+    }
+
+    /// The number of syncs in a trial, and of echoes on each link.
+    private static let rounds: Int64 = 10
+    /// An echo has two of these messages. They fill many packets, and show a link of less than about 50 Mbit/s.
+    private static let payload = [UInt8](repeating: 0x5A, count: 60 << 10)
+    /// The most nodes that wait for a member's trial.
+    private static let askersMax = 64
+
+    private struct State {
+        var lastNumber: UInt64 = 0
+        var questions: [UInt64: PendingReply] = [:]
+        /// The learner's running trial, and the result of its last trial.
+        var trial: PendingReply?
+        var result = Standing.unknown
+        /// The nodes that wait for this member's trial, with the numbers of their questions.
+        var askers: [(node: UInt64, number: UInt64)] = []
+    }
+
+    private let pollers: Pollers
+    private let mesh: any MeshPort
+    private let state = Mutex(State())
+
+    package init(pollers: Pollers, mesh: any MeshPort) {
+        self.pollers = pollers
+        self.mesh = mesh
+    }
+
+    /// The time after which a trial begins no further round, and the pause after a trial that has failed.
+    private var trialTime: Duration { min(.nanoseconds(pollers.lags.limits.standstill), .seconds(1)) / 2 }
+
+    /// The time between two questions for the terms, and so the longest delay of a pardon.
+    private var pollInterval: Duration { trialTime / 5 }
+
+    /// The time for which a question waits for its answer.
+    private var patience: Duration { .nanoseconds(pollers.lags.limits.standstill) }
+
+    // MARK: - On a learner
+
+    /// Asks some members whether this node may join. Unless it may, the call takes a moment, so that it can be repeated at once.
+    ///
+    /// - Parameter former: The last incarnation of this process, if it has been a member.
+    package func standing(of name: String, after former: UInt64?, among members: [UInt64]) async throws -> Standing {
+        let question = ProbationMessage.Body.askTerms(name: name, former: former)
+        var terms = AdmissionTerms.undecided
+        if case .terms(let told)? = await ask(question, of: members, within: trialTime * 4) { terms = told }
+        switch terms {
+        case .undecided:
+            try await sleep(for: pollInterval / 10)
+            return .unknown
+        case .atOnce:
+            return .admitted
+        case .quarantine(let reason, let seconds):
+            try await sleep(for: pollInterval)
+            let cause = reason == .slow ? "it delayed the other members" : "it was silent twice within a minute"
+            return .keptOut(
+                "This node is in quarantine for \(seconds) more seconds, because \(cause). It returns at once if the quorum needs it."
+            )
+        case .probation(let margin):
+            await awaitTrial(among: members, margin: margin)
+            return state.withLock(\.result)
+        }
+    }
+
+    /// Starts a trial unless one runs, and waits for it briefly. A trial that hangs must not delay a pardon.
+    private func awaitTrial(among members: [UInt64], margin: Int64) async {
+        let ended = PendingReply(onCancel: .ends)
+        let isRunning = state.withLock { exchange(&$0.trial, with: ended) != nil }
+        if !isRunning {
+            Task {
+                let result = await runTrial(among: members, margin: margin)
+                state.withLock { $0.result = result }
+                guard result != .admitted else { return state.withLock { $0.trial }?.succeed(()) ?? () }
+                await sleepUnlessCancelled(for: trialTime * 4)
+                state.withLock { $0.trial = nil }
+            }
+        }
+        // After the timeout the caller gets the result of the trial before.
+        try? await ended.value(as: Void.self, within: pollInterval, or: "") {}
+    }
+
+    private func runTrial(among members: [UInt64], margin: Int64) async -> Standing {
+        let own = await measure(to: members)
+        guard max(own.sync ?? 0, own.echo ?? 0) > margin else { return .admitted }
+        let theirs = await forEach(members) { member -> NodeSpeed? in
+            let answer = await self.ask(.askSpeed, of: [member], within: self.patience * 4)
+            if case .speed(let speed)? = answer { return speed } else { return nil }
+        }
+        guard !theirs.isEmpty else {
+            return .keptOut(
+                "This node is on probation, and its large messages get no answer. Check its network and the MTU.")
+        }
+        func failure(_ what: String, _ time: (NodeSpeed) -> Int64?, check part: String) -> Standing? {
+            // The slowest member sets the pace of the cluster. The quarter allows for the noise of long times.
+            guard let here = time(own), let there = theirs.compactMap(time).max(), here > there + there / 4 + margin
+            else {
+                return nil
+            }
+            return .keptOut(
+                """
+                This node is on probation: \(what) takes \(here / 1_000_000) ms here, and \(there / 1_000_000) ms on the members. \
+                Check its \(part), or raise `lagLimit` on all nodes.
+                """)
+        }
+        return failure("a sync", \.sync, check: "disk")
+            ?? failure("an echo", \.echo, check: "network and its processor limit") ?? .admitted
+    }
+
+    // MARK: - Trials
+
+    private func measure(to members: [UInt64]) async -> NodeSpeed {
+        let sync = await timeSyncs()
+        let echoes = await forEach(members) { await self.timeEchoes(of: $0) }
+        return NodeSpeed(sync: sync, echo: echoes.max())
+    }
+
+    private func timeSyncs() async -> Int64? {
+        guard let disk = pollers.log?.store.disk else { return nil }
+        let limit = trialTime.nanoseconds
+        let reply = PendingReply(onCancel: .ends)
+        BlockingThread.run(named: "lockstep-disk") {
+            // A disk that fails is not slow. The log reports that failure when it is written.
+            let mean = try? disk.withTrialWrite { write in
+                let start = now()
+                var count: Int64 = 0
+                repeat {
+                    try write()
+                    count += 1
+                } while count < Self.rounds && now() - start < limit
+                return (now() - start) / count
+            }
+            reply.succeed(mean ?? 0)
+        }
+        // No caller waits for a trial without a deadline of its own. A timeout here would leave one blocked thread for each trial.
+        return try? await reply.value(as: Int64.self)
+    }
+
+    private func timeEchoes(of member: UInt64) async -> Int64 {
+        let start = now()
+        var count: Int64 = 0
+        repeat {
+            // No question has the number 0, so only the second echo is awaited.
+            send(.ping(Self.payload), as: 0, to: member)
+            guard await ask(.ping(Self.payload), of: [member], within: patience) != nil else {
+                return patience.nanoseconds
+            }
+            count += 1
+        } while count < Self.rounds && now() - start < trialTime.nanoseconds
+        return (now() - start) / count
+    }
+
+    private func forEach<Value: Sendable>(_ members: [UInt64], _ body: @escaping @Sendable (UInt64) async -> Value?)
+        async -> [Value]
+    {
+        let tasks = members.map { member in Task { await body(member) } }
+        var values: [Value] = []
+        for task in tasks {
+            if let value = await task.value { values.append(value) }
+        }
+        return values
+    }
+
+    // MARK: - Messages
+
+    /// Returns the first answer of any of some nodes; nil if none answers in time.
+    private func ask(_ body: ProbationMessage.Body, of nodes: [UInt64], within timeout: Duration) async
+        -> ProbationMessage.Body?
+    {
+        guard !nodes.isEmpty else { return nil }
+        let reply = PendingReply(onCancel: .ends)
+        let number = state.withLock { state in
+            state.lastNumber += 1
+            state.questions[state.lastNumber] = reply
+            return state.lastNumber
+        }
+        defer { state.withLock { $0.questions[number] = nil } }
+        // A timeout and a cancellation both mean that there is no answer.
+        return try? await reply.value(as: ProbationMessage.Body.self, within: timeout, or: "") {
+            for node in nodes { send(body, as: number, to: node) }
+        }
+    }
+
+    private func send(_ body: ProbationMessage.Body, as number: UInt64, to node: UInt64) {
+        let bytes = WireWriter.bytes(ofPlain: ProbationMessage(number: number, body: body))
+        mesh.send(ProbationMessage.kind, bytes, with: nil, to: node)
+    }
+
+    /// Handles a ``ProbationMessage``.
+    package func take(_ bytes: [UInt8], from node: UInt64) {
+        // A message that no correct node sends is ignored.
+        guard let message: ProbationMessage = try? WireReader.value(in: bytes) else { return }
+        switch message.body {
+        case .ping:
+            send(.echo(Self.payload), as: message.number, to: node)
+        case .askTerms(let name, let former):
+            pollers.first.run { [self] loop in
+                send(.terms(terms(for: name, after: former, loop)), as: message.number, to: node)
+            }
+        case .askSpeed:
+            pollers.first.run { [self] loop in tellSpeed(to: node, as: message.number, in: loop.view) }
+        case .terms, .speed, .echo:
+            state.withLock { $0.questions[message.number] }?.succeed(message.body)
+        }
+    }
+
+    // MARK: - On a member
+
+    private func terms(for name: String, after former: UInt64?, _ loop: PollerLoop) -> AdmissionTerms {
+        let catalogue = loop.catalogue.state
+        let limits = pollers.lags.limits
+        let knowsExclusion = !loop.view.members.contains { $0.incarnation == former }
+        guard loop.catalogue.isWhole, !loop.hasEnded, knowsExclusion else { return .undecided }
+        if loop.rules.contains(.pardon), catalogue.needsMembers(in: loop.view, expected: limits.expectedNodes) {
+            return .atOnce
+        }
+        let quarantine = pollers.quarantines.first { $0.node == name }
+        // A node that is fast again lets the cluster demote the member that is slow now.
+        let hasSlowMember = !pollers.lags.complaints(in: loop.view.number, at: now()).slow.isEmpty
+        if loop.rules.contains(.quarantine), let quarantine, quarantine.remaining > .zero, !hasSlowMember {
+            return .quarantine(quarantine.reason, remainingSeconds: Int(quarantine.remaining.components.seconds) + 1)
+        }
+        // A process that was only cut off for a moment has proved itself as a member.
+        let isUnproved = quarantine != nil || former == nil && catalogue.hasDurableGroups
+        guard isUnproved, loop.rules.contains(.probation) else { return .atOnce }
+        return .probation(margin: catalogue.hasDurableGroups ? limits.lag : limits.standstill / 2)
+    }
+
+    /// Answers with the result of a trial. Nodes that ask at the same time share one trial.
+    private func tellSpeed(to node: UInt64, as number: UInt64, in view: View) {
+        let isFirst = state.withLock { state in
+            if state.askers.count < Self.askersMax { state.askers.append((node, number)) }
+            return state.askers.count == 1
+        }
+        guard isFirst else { return }
+        Task {
+            let speed = await measure(to: view.members.filter { $0 != view.me }.map(\.incarnation))
+            for asker in state.withLock({ exchange(&$0.askers, with: []) }) {
+                send(.speed(speed), as: asker.number, to: asker.node)
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import LockstepFabric
+import LockstepProtocol
+
+/// Measures how long the groups of one poller wait for each member. It samples the counters of the shards that have had work, so
+/// it adds no message, and an idle poller does not wake up for it.
+final class DelayMeter {
+    /// A thing for which a group waits until every replica or holder has done it.
+    private enum Duty: Hashable {
+        case counter(OrderedMulticast.ProgressCounter)
+        case vote
+
+        static let all = OrderedMulticast.ProgressCounter.allCases.map(Duty.counter) + [.vote]
+
+        var needsDisk: Bool { self != .counter(.filled) && self != .counter(.received) }
+    }
+
+    private struct Key: Hashable {
+        let shard: Int
+        let duty: Duty
+    }
+
+    /// The time of the next sample; `.max` while no shard is watched.
+    @exclusivity(unchecked) private(set) var deadline = Int64.max
+    /// The shards that have had work since the last sample, or in which a member lagged then.
+    @exclusivity(unchecked) private var shards = ShardSet()
+    private let board: LagBoard
+    private let limits: LagLimits
+    /// The duties in which a member was behind the majority at the last sample.
+    private var watches: [Key: LagWatch] = [:]
+    private var tally: DelayTally
+    private var observed = PeerSet()
+    private var nextVerdict = Int64.min
+    /// The time by which this poller has lately been late itself, and the time of that estimate.
+    private var ownDelay: Int64 = 0
+    private var sampledAt: Int64 = 0
+    /// The counts of one duty. The array is kept so that a sample in which no member lags allocates nothing.
+    private var counts: [UInt64?] = []
+
+    init(_ board: LagBoard) {
+        self.board = board
+        limits = board.limits
+        tally = DelayTally(limits)
+    }
+
+    /// Includes a shard in the next sample.
+    @inline(__always)
+    func watch(_ shard: Int) {
+        if !shards.contains(shard) { add(shard) }
+    }
+
+    private func add(_ shard: Int) {
+        shards.grow(to: shard + 1)
+        shards.insert(shard)
+        if deadline == .max { deadline = now() + limits.sampleInterval }
+    }
+
+    /// Forgets the counters of a view that ends.
+    func endView() {
+        watches = [:]
+        observed = PeerSet()
+    }
+
+    /// Reads the counters of the watched shards, and from time to time publishes the complaints.
+    func sample(_ loop: PollerLoop, at now: Int64) {
+        let lateness = now - deadline
+        ownDelay = min(max(lateness, ownDelay - (now - sampledAt) / 4), limits.standstill)
+        sampledAt = now
+        // A node that was stopped cannot tell for how long the other members were.
+        if lateness > limits.standstill / 2 { watches = [:] }
+        shards.keep { read($0, of: loop, at: now) }
+        deadline = shards.isEmpty ? .max : now + limits.sampleInterval
+        guard now >= nextVerdict, !loop.isWedged else { return }
+        nextVerdict = now + limits.verdictInterval
+        board.publish(complaints(of: loop, at: now), in: loop.view.number, by: loop.poller.index, at: now)
+    }
+
+    /// Returns true if a member lags in a shard.
+    private func read(_ shard: Int, of loop: PollerLoop, at now: Int64) -> Bool {
+        guard !loop.isWedged, let engine = loop.shards.value[shard], engine.value.hasState,
+            let active = engine.value.active
+        else { return false }
+        let members = active.value.part.members
+        let durable = engine.value.durable
+        for member in members { observed.insert(member.peer) }
+        var isLagging = false
+        for duty in Duty.all where durable != nil || !duty.needsDisk {
+            counts.removeAll(keepingCapacity: true)
+            for place in members.indices { counts.append(count(duty, at: place, active, durable)) }
+            let key = Key(shard: shard, duty: duty)
+            guard let goal = majorityCount else {
+                watches[key] = nil
+                continue
+            }
+            isLagging = true
+            watches[key, default: LagWatch()].note(counts.map { min($0 ?? goal, goal) }, at: now)
+            for lag in watches[key]?.lags(at: now) ?? [] { note(lag, of: members[lag.member], in: duty, at: now) }
+        }
+        return isLagging
+    }
+
+    /// Returns how far a replica has done a duty; nil if the group does not wait for that replica.
+    private func count(
+        _ duty: Duty, at place: Int, _ active: ThreadBound<ShardEngine.Active>, _ durable: DurableReplica?
+    )
+        -> UInt64?
+    {
+        switch duty {
+        case .vote:
+            return durable?.hasVoted[place].map { $0 ? 1 : 0 }
+        case .counter(let counter):
+            let holders = durable?.holders ?? 0
+            guard !duty.needsDisk || holders >> place & 1 == 1 else { return nil }
+            guard counter != .marked || durable?.awaitsMarks == true else { return nil }
+            return active.value.core.progress(counter, of: place)
+        }
+    }
+
+    /// The greatest of ``counts`` that half of the members have reached; nil if all members have reached it.
+    private var majorityCount: UInt64? {
+        let known = counts.lazy.compactMap(\.self)
+        guard known.min() != known.max() else { return nil }
+        let sorted = known.sorted()
+        let middle = sorted[sorted.count / 2]
+        return middle > sorted[0] ? middle : nil
+    }
+
+    private func note(_ lag: LagWatch.Lag, of member: View.Member, in duty: Duty, at now: Int64) {
+        // Under full load the slowest disk is a whole buffer behind, however little slower it is. So only its pauses count.
+        let seen = duty.needsDisk ? lag.standstill : lag.nanoseconds
+        // Members that are equally slow are out of step by as much as one step takes.
+        let ownStep = max(ownDelay, duty.needsDisk ? board.ownWriteTime : 0)
+        guard seen >= limits.lag + 2 * ownStep else { return }
+        // On average a wait is one interval longer than the samples show.
+        tally.note(wait: seen + limits.sampleInterval, standstill: lag.standstill, for: member.incarnation, at: now)
+    }
+
+    private func complaints(of loop: PollerLoop, at now: Int64) -> Complaints {
+        var complaints = Complaints(observed: exchange(&observed, with: PeerSet()))
+        let faults = tally.faults(at: now)
+        for member in loop.view.members {
+            guard let fault = faults[member.incarnation] else { continue }
+            complaints.observed.insert(member.peer)
+            complaints.slow.insert(member.peer)
+            let mayGo = loop.catalogue.state.mayDemote(
+                member, isStuck: fault == .stuck, in: loop.view, expected: limits.expectedNodes)
+            if mayGo || !loop.rules.contains(.demotionGuard) { complaints.demotable.insert(member.peer) }
+        }
+        return complaints
+    }
+}

@@ -1,0 +1,37 @@
+/// A question of a node that wants to join, or a member's answer. An answer repeats the number of its question.
+package struct ProbationMessage: Codable, Sendable {
+    /// The mesh's number for these messages.
+    package static let kind: UInt16 = 12
+
+    enum Body: Codable, Sendable {
+        /// Asks for the terms of a node. `former` is the last incarnation of its process.
+        case askTerms(name: String, former: UInt64?)
+        case terms(AdmissionTerms)
+        /// Asks a member to time its own disk and links.
+        case askSpeed
+        case speed(NodeSpeed)
+        case ping([UInt8])
+        case echo([UInt8])
+    }
+
+    let number: UInt64
+    let body: Body
+}
+
+/// The condition under which a member admits a node.
+enum AdmissionTerms: Codable, Sendable {
+    /// The member lacks the catalogue, or has yet to install the view without the node's former incarnation.
+    case undecided
+    case atOnce
+    /// The node may be slower than the members by this many nanoseconds at most.
+    case probation(margin: Int64)
+    case quarantine(Quarantine.Reason, remainingSeconds: Int)
+}
+
+/// The mean times of a node's trials, in nanoseconds.
+struct NodeSpeed: Codable, Sendable {
+    /// The time of a synced write; nil if the node has no data directory.
+    var sync: Int64?
+    /// The time of an echo on the node's slowest link; nil if the node has no link.
+    var echo: Int64?
+}
