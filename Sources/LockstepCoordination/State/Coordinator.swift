@@ -427,9 +427,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     func viewChanged(_ view: GroupView) {
         defer { for member in view.gone { graces[member.incarnation] = nil } }
-        // A member that left or died has stopped. A silent or slow member may not know yet that it is excluded.
+        // A member that left or died has stopped. A silent member may not know yet that it is excluded.
         takeBack(from: (view.change.left + view.change.failed).map { .member($0.incarnation) })
-        let silent = (view.change.silent + view.change.slow).map(\.incarnation)
+        let silent = view.change.silent.map(\.incarnation)
         guard !silent.isEmpty else { return }
         do {
             try after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
