@@ -10,7 +10,7 @@ struct StatusCommand: ParsableCommand {
         abstract: "Print the status of the nodes that run on this host as this user.",
         discussion: """
             Each node reports the members of its view and the state of its groups. A node that has a data directory \
-            and is still joining reports which nodes it waits for.
+            and is still joining reports which nodes it waits for. A node in quarantine reports the reason.
 
             The exit code is 1 if no node runs, or if a node is still joining or does not answer.
             """

@@ -57,11 +57,12 @@ final class Incarnation: Sendable {
         if let path = configuration.dataDirectory {
             log = try await NodeLog.open(LocalDisk(path), for: configuration, logger: logger)
         }
-        let server = log == nil ? nil : JoinStatusServer(configuration, logger: logger)
-        defer { server?.stop() }
+        let server = JoinStatusServer(configuration, logger: logger)
+        if log != nil { server.start() }
+        defer { server.stop() }
         let votes = log?.votes ?? []
         let founding = Founding(votes: votes, isAllowed: mayFound || !votes.isEmpty) {
-            server?.note($0)
+            server.note($0)
             progress?($0)
         }
         while true {

@@ -5,12 +5,20 @@ import Synchronization
 final class JoinStatusServer: Sendable {
     private let progress: Mutex<JoinProgress>
     private let server = Mutex<HostServer?>(nil)
+    private let mayStart = Atomic<Bool>(true)
+    private let address: String
+    private let logger: Logger
 
-    /// Listens until ``stop()``.
     init(_ configuration: NodeConfiguration, logger: Logger) {
         progress = Mutex(JoinProgress(present: [configuration.name], expected: configuration.expecting, missing: []))
-        let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
-        let service = HostServer.Service(at: address.joining) { [self] socket in
+        address = StatusAddress(cluster: configuration.cluster, node: configuration.name).joining
+        self.logger = logger
+    }
+
+    /// Listens until ``stop()``. Nothing happens the second time.
+    func start() {
+        guard mayStart.exchange(false, ordering: .relaxed) else { return }
+        let service = HostServer.Service(at: address) { [self] socket in
             await StatusMessage.send(WireWriter.bytes(ofPlain: progress.withLock(\.self)), to: socket)
         }
         do {
@@ -20,13 +28,17 @@ final class JoinStatusServer: Sendable {
         }
     }
 
-    func note(_ next: JoinProgress) { progress.withLock { $0 = next } }
+    /// Records the progress, and starts the server if the members keep the node out, because that can take minutes.
+    func note(_ next: JoinProgress) {
+        progress.withLock { $0 = next }
+        if next.keptOut != nil { start() }
+    }
 
     func stop() { server.withLock { $0.take() }?.stop() }
 }
 
 extension JoinProgress {
-    /// Asks a node of this host and user; nil unless it has a data directory and is joining. It blocks.
+    /// Asks a node of this host and user; nil unless it is kept out, or joins with a data directory. It blocks.
     package init?(at address: StatusAddress) {
         let bytes = StatusMessage.ask(at: address.joining)
         // An answer is cut short if the node ends meanwhile. That node is not joining any more.
