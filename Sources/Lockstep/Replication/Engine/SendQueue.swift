@@ -30,7 +30,7 @@ package final class SendQueue: Sendable {
     /// Stamps the updates of a durable group; nil for a group in memory.
     let clock: HybridClock?
     let group: GroupID
-    private let shard: Int
+    let shard: Int
     let poller: Poller
     /// The queue of this node's catalogue; nil in that queue itself.
     private let catalogue: SendQueue?
