@@ -41,12 +41,13 @@ int lockstep_rdmacm_load(void) {
 }
 
 // Fills in a port's address for librdmacm: for RoCE, the IP address that the GID is made of.
-static void fill(struct sockaddr_storage *address, const uint8_t gid[16], int is_ethernet) {
+static void fill(struct sockaddr_storage *address, const uint8_t gid[16], const struct lockstep_rdmacm_route *route) {
     static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF};
     memset(address, 0, sizeof *address);
-    if (!is_ethernet) {
+    if (!route->is_ethernet) {
         struct sockaddr_ib *ib = (struct sockaddr_ib *)address;
         ib->sib_family = AF_IB;
+        ib->sib_pkey = htons(route->pkey);
         memcpy(&ib->sib_addr, gid, 16);
     } else if (memcmp(gid, mapped, sizeof mapped) == 0) {
         struct sockaddr_in *ip = (struct sockaddr_in *)address;
@@ -63,8 +64,8 @@ int lockstep_rdmacm_find(struct lockstep_rdmacm_route *route, int timeout) {
     int error = lockstep_rdmacm_load();
     if (error) return error;
     struct sockaddr_storage source, target;
-    fill(&source, route->source, route->is_ethernet);
-    fill(&target, route->target, route->is_ethernet);
+    fill(&source, route->source, route);
+    fill(&target, route->target, route);
     struct rdma_cm_id *id;
     // Without an event channel, the calls on this ID block.
     if (rdmacm.create_id(NULL, &id, NULL, route->is_ethernet ? RDMA_PS_TCP : RDMA_PS_IB) != 0) return -errno;
@@ -82,6 +83,7 @@ int lockstep_rdmacm_find(struct lockstep_rdmacm_route *route, int timeout) {
         route->hop_limit = path->hop_limit;
         route->flow_label = ntohl(path->flow_label);
         route->lid = ntohs(path->dlid);
+        route->mtu = path->mtu >= IBV_MTU_256 && path->mtu <= IBV_MTU_4096 ? 128u << path->mtu : 0;
     }
     rdmacm.destroy_id(id);
     return error;

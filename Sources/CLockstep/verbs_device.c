@@ -29,20 +29,64 @@ int lockstep_verbs_query(struct ibv_context *context, uint8_t port, struct locks
     int error = verbs_library.query_device(context, &device);
     if (error) return verbs_error(error);
     if (port < 1 || port > device.phys_port_cnt) return -ENODEV;
-    // This calls the legacy symbol, which fills only a part of the current structure.
     struct ibv_port_attr attributes;
     memset(&attributes, 0, sizeof attributes);
-    error = verbs_library.query_port(context, port, &attributes);
+    // The exported symbol is the legacy call, which need not fill the whole structure.
+    struct verbs_context *extended = verbs_get_ctx_op(context, query_port);
+    error = extended ? extended->query_port(context, port, &attributes, sizeof attributes)
+                     : verbs_library.query_port(context, port, &attributes);
     if (error) return verbs_error(error);
     *result = (struct lockstep_verbs_port){
         .is_active = attributes.state == IBV_PORT_ACTIVE,
         .is_ethernet = attributes.link_layer == IBV_LINK_LAYER_ETHERNET,
-        .is_unordered = context->device->transport_type != IBV_TRANSPORT_IB,
+        .needs_global_header = (attributes.flags & IBV_QPF_GRH_REQUIRED) != 0,
         .mtu = 128u << attributes.active_mtu,
         .lid = attributes.lid,
         .queue_depth_max = (uint32_t)device.max_qp_wr,
         .completions_max = (uint32_t)device.max_cqe,
     };
+    return 0;
+}
+
+int lockstep_verbs_events(struct ibv_context *context) {
+    int flags = fcntl(context->async_fd, F_GETFL);
+    if (flags < 0 || fcntl(context->async_fd, F_SETFL, flags | O_NONBLOCK) < 0) return verbs_error(errno);
+    return context->async_fd;
+}
+
+int lockstep_verbs_take_event(struct ibv_context *context, struct lockstep_verbs_event *result) {
+    struct ibv_async_event event;
+    if (verbs_library.get_async_event(context, &event) != 0) return verbs_error(errno);
+    *result = (struct lockstep_verbs_event){.text = verbs_library.event_type_str(event.event_type)};
+    switch (event.event_type) {
+        case IBV_EVENT_CQ_ERR:
+            result->kind = LOCKSTEP_VERBS_EVENT_QUEUE_FAILED;
+            result->queue = (uintptr_t)event.element.cq;
+            break;
+        case IBV_EVENT_QP_FATAL:
+        case IBV_EVENT_QP_REQ_ERR:
+        case IBV_EVENT_QP_ACCESS_ERR:
+            result->kind = LOCKSTEP_VERBS_EVENT_QUEUE_FAILED;
+            result->queue = (uintptr_t)event.element.qp;
+            break;
+        case IBV_EVENT_DEVICE_FATAL:
+            result->kind = LOCKSTEP_VERBS_EVENT_DEVICE_FAILED;
+            break;
+        case IBV_EVENT_PORT_ACTIVE:
+        case IBV_EVENT_PORT_ERR:
+            result->kind = LOCKSTEP_VERBS_EVENT_PORT_STATE;
+            result->port = event.element.port_num;
+            break;
+        case IBV_EVENT_GID_CHANGE:
+        case IBV_EVENT_LID_CHANGE:
+        case IBV_EVENT_PKEY_CHANGE:
+            result->kind = LOCKSTEP_VERBS_EVENT_PORT_ADDRESSES;
+            result->port = event.element.port_num;
+            break;
+        default:
+            break;
+    }
+    verbs_library.ack_async_event(&event);
     return 0;
 }
 

@@ -34,6 +34,9 @@ static void load(void) {
         {"ibv_create_qp", &verbs_library.create_qp},
         {"ibv_destroy_qp", &verbs_library.destroy_qp},
         {"ibv_modify_qp", &verbs_library.modify_qp},
+        {"ibv_get_async_event", &verbs_library.get_async_event},
+        {"ibv_ack_async_event", &verbs_library.ack_async_event},
+        {"ibv_event_type_str", &verbs_library.event_type_str},
         {"ibv_wc_status_str", &verbs_library.wc_status_str},
     };
     result = load_library("libibverbs.so.1", symbols, sizeof symbols / sizeof *symbols);

@@ -30,6 +30,9 @@ struct verbs_library {
     struct ibv_qp *(*create_qp)(struct ibv_pd *, struct ibv_qp_init_attr *);
     int (*destroy_qp)(struct ibv_qp *);
     int (*modify_qp)(struct ibv_qp *, struct ibv_qp_attr *, int);
+    int (*get_async_event)(struct ibv_context *, struct ibv_async_event *);
+    void (*ack_async_event)(struct ibv_async_event *);
+    const char *(*event_type_str)(enum ibv_event_type);
     const char *(*wc_status_str)(enum ibv_wc_status);
 };
 

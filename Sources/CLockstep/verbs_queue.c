@@ -44,6 +44,7 @@ static enum ibv_mtu mtu_code(uint32_t bytes) {
 int lockstep_verbs_connect(struct ibv_qp *queue_pair, const struct lockstep_verbs_path *path) {
     struct ibv_qp_attr attributes = {
         .qp_state = IBV_QPS_INIT,
+        .pkey_index = path->pkey_index,
         .port_num = path->port,
         .qp_access_flags = IBV_ACCESS_REMOTE_WRITE,
     };
@@ -59,7 +60,7 @@ int lockstep_verbs_connect(struct ibv_qp *queue_pair, const struct lockstep_verb
         .min_rnr_timer = 12,  // 0.64 ms
         .ah_attr = {.dlid = path->lid,
                     .sl = path->service_level,
-                    .is_global = (uint8_t)path->is_ethernet,
+                    .is_global = (uint8_t)path->is_global,
                     .port_num = path->port,
                     .grh = {.sgid_index = path->gid_index,
                             .hop_limit = path->hop_limit,

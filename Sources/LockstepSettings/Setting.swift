@@ -111,6 +111,18 @@ package struct Setting: Sendable {
         Setting(
             "pollers", \.pollers, Formats.pollers, default: "automatic",
             "The number or the NUMA nodes of the threads that move messages and run replicas."),
+        Setting(
+            "rdmaGidIndex", \.rdmaGidIndex, Formats.count.optional,
+            "The index of the RDMA port's address, from 0 to 255. If not set, the node chooses an address."),
+        Setting(
+            "rdmaPartitionKey", \.rdmaPartitionKey, Formats.hexadecimal.optional,
+            "The key of the InfiniBand partition. If not set, the node uses the highest key of its port."),
+        Setting(
+            "rdmaTrafficClass", \.rdmaTrafficClass, Formats.count.optional,
+            "The traffic class of RDMA packets, from 0 to 255. If not set, the route decides."),
+        Setting(
+            "rdmaServiceLevel", \.rdmaServiceLevel, Formats.count.optional,
+            "The service level of RDMA packets, from 0 to 15, or to 7 on RoCE. If not set, the route decides."),
     ]
 }
 

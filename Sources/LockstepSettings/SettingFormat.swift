@@ -27,6 +27,9 @@ package enum Formats {
     static let path = SettingFormat<String>(form: "a path") { $0 }
     static let password = SettingFormat<String>(form: "a long random text") { $0 }
     static let count = SettingFormat<Int>(form: "a whole number") { Int($0) }
+    static let hexadecimal = SettingFormat<Int>(form: "`0x` and hexadecimal digits") { text in
+        text.after("0x").flatMap { Int($0, radix: 16) }
+    }
     package static let size = SettingFormat<Int>(form: "a whole number of bytes, `KiB`, `MiB` or `GiB`") {
         quantity($0, units: ["": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30])
     }

@@ -137,7 +137,7 @@ struct FabricPromiseTests {
         for _ in 0..<2 * Doorbell.countMax { first.notify(toSecond, of: 2) { true } }
         first.notify(toSecond, of: 5) { true }
         raise(on: first, at: pair.offset)
-        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 {}
+        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 { first.takeDoorbells { _ in } }
         #expect(taken(1, by: second).contains(Doorbell.all))
         first.notify(toSecond, of: 7) { true }
         while taken(1, by: second).last != 7 {}

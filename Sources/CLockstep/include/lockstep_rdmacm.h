@@ -13,6 +13,8 @@ struct lockstep_rdmacm_route {
     // The addresses (GIDs) of both ports, and whether they are RoCE's.
     uint8_t source[16], target[16];
     int is_ethernet;
+    // The partition key, in InfiniBand.
+    uint16_t pkey;
 
     // The result: this host's port that leads to the target.
     char device[64];
@@ -22,6 +24,8 @@ struct lockstep_rdmacm_route {
     uint32_t flow_label;
     // The next port's address in an InfiniBand subnet, 0 in others.
     uint16_t lid;
+    // The bytes that one packet carries on that route; 0 if the network does not say.
+    uint32_t mtu;
 };
 
 // Resolves the address, then the route, in up to `timeout` milliseconds each. -ETIMEDOUT: no answer came.

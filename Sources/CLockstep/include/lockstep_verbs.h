@@ -28,8 +28,8 @@ void lockstep_verbs_close(struct ibv_context *context);
 struct lockstep_verbs_port {
     int is_active;
     int is_ethernet;
-    // Nonzero if the device may place writes out of order: iWARP.
-    int is_unordered;
+    // Nonzero if every packet needs a global route header, as on some virtual functions in InfiniBand.
+    int needs_global_header;
     // Bytes that one packet carries.
     uint32_t mtu;
     // The port's address in an InfiniBand subnet.
@@ -39,6 +39,30 @@ struct lockstep_verbs_port {
 };
 
 int lockstep_verbs_query(struct ibv_context *context, uint8_t port, struct lockstep_verbs_port *result);
+
+enum lockstep_verbs_event_kind {
+    LOCKSTEP_VERBS_EVENT_OTHER,
+    // A queue pair has failed, or a queue of completions has overrun.
+    LOCKSTEP_VERBS_EVENT_QUEUE_FAILED,
+    LOCKSTEP_VERBS_EVENT_DEVICE_FAILED,
+    // A port has gone down or come up.
+    LOCKSTEP_VERBS_EVENT_PORT_STATE,
+    // The GIDs, the LID or the partition keys of a port have changed.
+    LOCKSTEP_VERBS_EVENT_PORT_ADDRESSES,
+};
+
+struct lockstep_verbs_event {
+    enum lockstep_verbs_event_kind kind;
+    int port;
+    // The address of the failed queue. It is only for comparison, because the queue may be freed by now.
+    uintptr_t queue;
+    const char *text;
+};
+
+// Returns a descriptor that is readable when the device has an event. It never blocks and belongs to the device.
+int lockstep_verbs_events(struct ibv_context *context);
+// Takes and acknowledges an asynchronous event. -EAGAIN: there is none.
+int lockstep_verbs_take_event(struct ibv_context *context, struct lockstep_verbs_event *result);
 
 // A protection domain: its queue pairs reach only the memory that was registered with it.
 int lockstep_verbs_domain(struct ibv_context *context, struct ibv_pd **domain);
@@ -94,8 +118,11 @@ struct lockstep_verbs_path {
     uint8_t gid_index;
     uint8_t gid[16];
     uint16_t lid;
-    int is_ethernet;
-    // The smaller MTU of the two ports.
+    // The index in this port's table of partition keys.
+    uint16_t pkey_index;
+    // Nonzero if packets have a global route header.
+    int is_global;
+    // The bytes in a full packet, which must be the same at both ends.
     uint32_t mtu;
     uint32_t number;
     // The first packet's number, which both ends must know.

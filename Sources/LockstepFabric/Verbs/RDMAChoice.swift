@@ -2,8 +2,10 @@
 package struct RDMAChoice: Sendable, Equatable {
     package let port: RDMAPort
     package let address: RDMAAddress
+    package let partition: RDMAPartition
     /// The reason for the choice, as readable text.
     package let reason: String
+    private let host: String?
 
     /// Chooses among the ports of this host.
     ///
@@ -11,8 +13,10 @@ package struct RDMAChoice: Sendable, Equatable {
     ///   - device: The device to use; any if nil.
     ///   - number: The device's port to use; any if nil.
     ///   - host: An IP address of this host that others reach. A port that has it is preferred.
+    ///   - settings: The GID index and the partition key that the port must have, if any.
     package init(
-        among ports: [RDMAPort], device: String? = nil, port number: Int? = nil, reachedAt host: String? = nil
+        among ports: [RDMAPort], device: String? = nil, port number: Int? = nil, reachedAt host: String? = nil,
+        settings: VerbsSettings = VerbsSettings()
     ) throws(FabricError) {
         guard !ports.isEmpty else {
             throw FabricError(
@@ -34,7 +38,7 @@ package struct RDMAChoice: Sendable, Equatable {
         var best: RDMAChoice?
         for port in named {
             do {
-                let choice = try RDMAChoice(port, reachedAt: host)
+                let choice = try RDMAChoice(port, reachedAt: host, settings: settings)
                 if best.map({ $0.rank(at: host) < choice.rank(at: host) }) ?? true { best = choice }
             } catch {
                 refusals.append(error.description)
@@ -44,32 +48,104 @@ package struct RDMAChoice: Sendable, Equatable {
         self = best
     }
 
-    /// Chooses the best address of one port.
-    package init(_ port: RDMAPort, reachedAt host: String? = nil) throws(FabricError) {
-        let name = "The RDMA port \(port.device):\(port.number)"
-        guard port.isOrdered else {
-            throw FabricError("\(name) is iWARP, which places writes in any order. Use RoCE v2, InfiniBand or TCP.")
-        }
-        guard port.isActive else {
-            throw FabricError("\(name) is down. Connect its cable and bring its network interface up.")
-        }
-        guard
-            let address = port.addresses.max(by: {
-                ($0.rank(at: host), $1.index) < ($1.rank(at: host), $0.index)
-            }), address.rank(at: host) > 0
-        else {
-            throw FabricError(
-                port.linkLayer == .ethernet
-                    ? "\(name) has no RoCE v2 address. Give its network interface an IP address."
-                    : "\(name) has no address. Run a subnet manager (opensm) in its network."
-            )
-        }
+    /// Chooses the best address and partition of one port.
+    package init(
+        _ port: RDMAPort, reachedAt host: String? = nil, settings: VerbsSettings = VerbsSettings()
+    ) throws(FabricError) {
+        try port.checkUsable(with: settings)
         self.port = port
-        self.address = address
-        reason = "\(port.device):\(port.number), address \(address.index): \(address.advantage)"
+        self.host = host
+        address = try port.address(at: settings.gidIndex, reachedAt: host)
+        partition = try port.partition(withKey: settings.partitionKey)
+        let inPartition = partition == .standard ? "" : ", partition key \(RDMAPartition.text(partition.key))"
+        reason = "\(port.device):\(port.number), address \(address.index): \(address.advantage)\(inPartition)"
+    }
+
+    /// Chooses again from the present tables of the port. The address stays if the port still has it, at whatever index.
+    func renewed(with settings: VerbsSettings) throws(FabricError) -> RDMAChoice {
+        let port = port.readAgain()
+        var settings = settings
+        if settings.gidIndex == nil {
+            settings.gidIndex =
+                port.addresses.first {
+                    $0.bytes == address.bytes && $0.kind == address.kind && $0.interface == address.interface
+                }?.index
+        }
+        return try RDMAChoice(port, reachedAt: host, settings: settings)
     }
 
     private func rank(at host: String?) -> Int { address.rank(at: host) }
+}
+
+extension RDMAPort {
+    /// The highest priority of Ethernet, which is what a service level means in RoCE.
+    private static let ethernetPriorityMax = 7
+
+    private var name: String { "\(device):\(number)" }
+
+    fileprivate func checkUsable(with settings: VerbsSettings) throws(FabricError) {
+        switch transport {
+        case .infiniBand:
+            break
+        case .iWARP:
+            throw FabricError(
+                """
+                The RDMA port \(name) is iWARP, which places writes in any order. Switch the adapter to RoCE v2 if it \
+                has that mode, or use TCP.
+                """)
+        case .proprietary:
+            throw FabricError(
+                """
+                The RDMA port \(name) is Amazon's EFA or a similar device, which has no reliable connected queue pairs. \
+                Use TCP.
+                """)
+        }
+        guard isActive else {
+            throw FabricError(
+                """
+                The RDMA port \(name) is down. Connect its cable and bring its network interface up. InfiniBand also \
+                needs a subnet manager (opensm).
+                """)
+        }
+        if linkLayer == .ethernet, let level = settings.serviceLevel, level > Self.ethernetPriorityMax {
+            throw FabricError("`rdmaServiceLevel` is \(level); it must be 0 to 7 on the RoCE port \(name).")
+        }
+    }
+
+    fileprivate func address(at index: Int?, reachedAt host: String?) throws(FabricError) -> RDMAAddress {
+        let usable = addresses.filter { $0.rank(at: host) > 0 }
+        guard let best = usable.max(by: { ($0.rank(at: host), $1.index) < ($1.rank(at: host), $0.index) }) else {
+            throw FabricError(
+                linkLayer == .ethernet
+                    ? "The RDMA port \(name) has no RoCE v2 address. Give its network interface an IP address."
+                    : "The RDMA port \(name) has no address. Run a subnet manager (opensm) in its network."
+            )
+        }
+        guard let index else { return best }
+        guard let named = usable.first(where: { $0.index == index }) else {
+            let indices = usable.map { "\($0.index)" }.joined(separator: ", ")
+            throw FabricError(
+                "The RDMA port \(name) has no usable address at index \(index). Set `rdmaGidIndex` to one of \(indices)."
+            )
+        }
+        return named
+    }
+
+    /// Returns the entry with the highest key, which prefers full membership, and then the default partition. So hosts
+    /// agree although their tables have different orders.
+    fileprivate func partition(withKey key: UInt16?) throws(FabricError) -> RDMAPartition {
+        var candidates = partitions
+        if let key { candidates.removeAll { !RDMAPartition.isSame($0.key, key) } }
+        guard let best = candidates.max(by: { $0.key < $1.key }) else {
+            let partition = key.map { "the partition \(RDMAPartition.text($0))" } ?? "any partition"
+            throw FabricError(
+                """
+                The RDMA port \(name) is not in \(partition). Add the port to a partition in the subnet manager, or \
+                change `rdmaPartitionKey`.
+                """)
+        }
+        return best
+    }
 }
 
 extension RDMAAddress {
@@ -89,7 +165,7 @@ extension RDMAAddress {
         case .roceV1: "RoCE v1, which is not used"
         case .roceV2 where isIPv4: "RoCE v2 over IPv4, \(text), which routers know"
         case .roceV2 where isLinkLocal: "RoCE v2 over \(text), for hosts of the same link only"
-        case .roceV2: "RoCE v2 over IPv6, \(text), as there is no IPv4 address"
+        case .roceV2: "RoCE v2 over IPv6, \(text)"
         }
     }
 }

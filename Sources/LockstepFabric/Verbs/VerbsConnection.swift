@@ -22,9 +22,12 @@ struct VerbsConnection: Sendable {
     private let slotsRegistration: VerbsHandle
     private let down = Fence()
 
-    /// - Parameter domain: The protection domain in which the peer may write.
-    init(_ channel: FabricChannel, on port: VerbsPort, receivingIn domain: VerbsHandle) throws(FabricError) {
-        let (settings, limits) = (port.settings, port.attributes)
+    /// - Parameter mirror: The memory that the peer may write.
+    init(
+        _ channel: FabricChannel, on port: VerbsPort, limits: lockstep_verbs_port,
+        receivingIn mirror: VerbsMirrorPool.Lease
+    ) throws(FabricError) {
+        let settings = port.settings
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
             throw FabricError(
                 """
@@ -49,7 +52,8 @@ struct VerbsConnection: Sendable {
         request = lockstep_verbs_queue_pair()
         request.sends = 1
         request.receives = UInt32(Self.receives)
-        let receiving = try VerbsHandle.queuePair(&request, in: domain, completions: received)
+        let receiving = try VerbsHandle.queuePair(
+            &request, in: mirror.registration.domain, completions: received, retaining: mirror)
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
 
         let slotsSize = max(settings.queueDepth * VerbsSender.slotBytes, SharedMemoryLayout.arenaOffset)
@@ -63,10 +67,11 @@ struct VerbsConnection: Sendable {
 
     /// Connects both queue pairs with the peer's.
     func connect(
-        _ channel: FabricChannel, on port: VerbsPort, to peer: VerbsEndpoint, by route: VerbsRoute, firstPacket: UInt32
+        _ channel: FabricChannel, from choice: RDMAChoice, to peer: VerbsEndpoint, by path: lockstep_verbs_path,
+        firstPacket: UInt32
     ) throws(FabricError) {
-        try Self.connect(sender, on: port, to: peer, by: route, peer.receivers[channel.number], firstPacket)
-        try Self.connect(receiver, on: port, to: peer, by: route, peer.senders[channel.number], peer.firstPacket)
+        try Self.connect(sender, from: choice, by: path, peer.receivers[channel.number], firstPacket)
+        try Self.connect(receiver, from: choice, by: path, peer.senders[channel.number], peer.firstPacket)
         let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(Self.receives))
         guard result == 0 else {
             throw .system("The RDMA device refuses receive requests", -result, mend: "Use another port.")
@@ -74,39 +79,26 @@ struct VerbsConnection: Sendable {
     }
 
     private static func connect(
-        _ end: End, on port: VerbsPort, to peer: VerbsEndpoint, by route: VerbsRoute, _ number: UInt32,
-        _ firstPacket: UInt32
+        _ end: End, from choice: RDMAChoice, by path: lockstep_verbs_path, _ number: UInt32, _ firstPacket: UInt32
     ) throws(FabricError) {
-        var path = lockstep_verbs_path()
-        path.port = UInt8(port.choice.port.number)
-        path.gid_index = UInt8(port.choice.address.index)
-        withUnsafeMutableBytes(of: &path.gid) { $0.copyBytes(from: peer.gid) }
-        path.lid = route.lid
-        path.is_ethernet = peer.isEthernet ? 1 : 0
-        path.mtu = min(port.attributes.mtu, peer.mtu)
+        var path = path
         path.number = number
         path.first_packet = firstPacket
-        path.traffic_class = route.trafficClass
-        path.service_level = route.serviceLevel
-        path.flow_label = route.flowLabel
-        path.hop_limit = route.hopLimit
-        path.timeout = port.settings.timeout
-        path.retries = port.settings.retries
         let result = lockstep_verbs_connect(end.queuePair.pointer, &path)
         guard result == 0 else {
             throw .system(
-                "No RDMA connection can be made from \(port.choice.reason)", -result,
+                "No RDMA connection can be made from \(choice.reason)", -result,
                 mend: pathMend
             )
         }
     }
 
-    /// Writes a zero word, whose completion shows that the path works.
-    func probe(_ target: VerbsTarget, at offset: Int) throws(FabricError) {
+    /// Writes zeros, whose completion shows that the path works.
+    func probe(_ target: VerbsTarget, at offset: Int, byteCount: Int) throws(FabricError) {
         var write = lockstep_verbs_write()
         write.source = UInt64(UInt(bitPattern: slots.region.base))
         write.source_key = slotsKey
-        write.length = 8
+        write.length = UInt32(byteCount)
         write.destination = target.address + UInt64(offset)
         write.destination_key = target.key
         write.flags = LOCKSTEP_VERBS_SIGNALLED.rawValue
@@ -116,7 +108,7 @@ struct VerbsConnection: Sendable {
         }
     }
 
-    /// True when the probe has arrived.
+    /// Returns true if one more write of a probe has arrived. Throws if the device has given a write up.
     func takeProbe() throws(FabricError) -> Bool {
         var completion = lockstep_verbs_completion()
         let count = lockstep_verbs_poll(sender.completions.pointer, &completion, 1)
@@ -129,6 +121,13 @@ struct VerbsConnection: Sendable {
 
     private static let pathMend =
         "Check that both hosts reach each other over these addresses, and that no filter drops UDP port 4791."
+
+    /// Returns true if a queue pair or a queue of completions of this connection has the address.
+    func hasQueue(at address: UInt) -> Bool {
+        [sender.queuePair, sender.completions, receiver.queuePair, receiver.completions].contains {
+            UInt(bitPattern: $0.pointer) == address
+        }
+    }
 
     /// False once the connection is fenced.
     var isUp: Bool { !down.isSet.load(ordering: .relaxed) }

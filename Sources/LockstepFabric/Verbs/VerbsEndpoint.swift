@@ -4,12 +4,22 @@ import CLockstep
 /// that they know the cluster's key. All numbers are little-endian.
 package struct VerbsEndpoint: Sendable, Equatable {
     /// Raised whenever the meaning of any byte changes.
-    private static let version: UInt64 = 1
+    private static let version: UInt64 = 2
+    /// The number of words before those of the queue pairs.
+    private static let headWords = 11
+    /// The sizes of a full packet that verbs know, in bytes.
+    private static let packetSizes: Set<UInt64> = [256, 512, 1024, 2048, 4096]
 
     var isEthernet: Bool
     var gid: [UInt8]
     var lid: UInt16
+    /// The bytes in the largest packet of the port.
     var mtu: UInt32
+    /// The bytes in a full packet of these connections: a proposal in an offer, and the decision in its answer.
+    var packetBytes: UInt32
+    var partitionKey: UInt16
+    /// True if packets from and to the port need a global route header.
+    var needsGlobalHeader: Bool
     /// The address of the peer's mirror of this node's region, and the key to write there.
     var mirrorAddress: UInt64
     var mirrorSize: UInt64
@@ -22,16 +32,17 @@ package struct VerbsEndpoint: Sendable, Equatable {
 
     /// The bytes to send.
     package var bytes: [UInt8] {
-        let words =
-            [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), mirrorAddress, mirrorSize]
-            + ([mirrorKey, firstPacket] + senders + receivers).map(UInt64.init)
+        var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), mirrorAddress, mirrorSize]
+        words += [UInt64(mirrorKey), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
+        words.append(needsGlobalHeader ? 1 : 0)
+        words += (senders + receivers).map { UInt64($0) }
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
     }
 
     /// Decodes the endpoint that a peer has sent.
     package init(_ bytes: [UInt8]) throws(FabricError) {
-        let channels = (bytes.count - 16 - 8 * 8) / 16
-        let count = 8 + 2 * channels
+        let channels = (bytes.count - 16 - Self.headWords * 8) / 16
+        let count = Self.headWords + 2 * channels
         guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 1).contains(channels) else {
             throw FabricError(
                 "A peer sent \(bytes.count) bytes for its RDMA address. Run one release on all nodes.")
@@ -42,31 +53,55 @@ package struct VerbsEndpoint: Sendable, Equatable {
         guard words[0] == Self.version else {
             throw FabricError("A peer's RDMA address has version \(words[0]). Run one release on all nodes.")
         }
-        guard words[1] <= 1, words[2] <= UInt16.max, (256...4096).contains(words[3]),
+        guard words[1] <= 1, words[2] <= UInt16.max, Self.packetSizes.contains(words[3]),
+            Self.packetSizes.contains(words[8]), words[9] <= UInt16.max, words[10] <= 1,
             words[4] <= UInt64.max - words[5], words[6...].allSatisfy({ $0 <= UInt32.max })
         else { throw FabricError("A peer sent an invalid RDMA address. Run one release on all nodes.") }
         isEthernet = words[1] == 1
         (lid, mtu) = (UInt16(words[2]), UInt32(words[3]))
         (mirrorAddress, mirrorSize) = (words[4], words[5])
         (mirrorKey, firstPacket) = (UInt32(words[6]), UInt32(words[7]))
-        let numbers = words[8...].map { UInt32($0) }
+        packetBytes = UInt32(words[8])
+        partitionKey = UInt16(words[9])
+        needsGlobalHeader = words[10] == 1
+        let numbers = words[Self.headWords...].map { UInt32($0) }
         senders = Array(numbers.prefix(channels))
         receivers = Array(numbers.suffix(channels))
         gid = Array(bytes.suffix(16))
     }
 
     init(
-        of port: VerbsPort, mirror: Region, key: UInt32, firstPacket: UInt32, connections: [VerbsConnection]
+        of source: VerbsSource, _ settings: VerbsSettings, mirror: VerbsMirrorPool.Registration, packetBytesMax: UInt32,
+        connections: [VerbsConnection]
     ) {
-        isEthernet = port.attributes.is_ethernet != 0
-        gid = port.choice.address.bytes
-        lid = port.attributes.lid
-        mtu = port.attributes.mtu
-        mirrorAddress = UInt64(UInt(bitPattern: mirror.base))
-        mirrorSize = UInt64(mirror.size)
-        mirrorKey = key
-        self.firstPacket = firstPacket
+        isEthernet = source.attributes.is_ethernet != 0
+        gid = source.choice.address.bytes
+        lid = source.attributes.lid
+        mtu = source.attributes.mtu
+        packetBytes = min(mtu, packetBytesMax)
+        partitionKey = source.choice.partition.key
+        // The traffic class is a field of that header.
+        needsGlobalHeader = isEthernet || source.attributes.needs_global_header != 0 || settings.trafficClass != nil
+        mirrorAddress = UInt64(UInt(bitPattern: mirror.memory.region.base))
+        mirrorSize = UInt64(mirror.memory.region.size)
+        mirrorKey = mirror.key
+        firstPacket = .random(in: 0..<1 << 24)
         senders = connections.map(\.sender.number)
         receivers = connections.map(\.receiver.number)
+    }
+
+    /// Throws if the ports would drop each other's packets because of their partition keys.
+    func checkPartition(of peer: VerbsEndpoint) throws(FabricError) {
+        let hasFullMember = (partitionKey | peer.partitionKey) & RDMAPartition.fullMember != 0
+        guard RDMAPartition.isSame(partitionKey, peer.partitionKey), hasFullMember else {
+            throw FabricError(
+                """
+                The InfiniBand partition keys \(RDMAPartition.text(partitionKey)) and \
+                \(RDMAPartition.text(peer.partitionKey)) cannot communicate. Set `rdmaPartitionKey` on all nodes to a \
+                partition of which their ports are full members.
+                """,
+                isConfiguration: true
+            )
+        }
     }
 }

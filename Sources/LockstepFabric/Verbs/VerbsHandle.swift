@@ -94,16 +94,18 @@ extension VerbsHandle {
     }
 
     /// A queue pair whose requests end in `completions`. `request` holds the requested limits, and on return the
-    /// granted ones.
+    /// granted ones. `owner` lives at least as long as the queue pair.
     static func queuePair(
-        _ request: inout lockstep_verbs_queue_pair, in domain: VerbsHandle, completions: VerbsHandle
+        _ request: inout lockstep_verbs_queue_pair, in domain: VerbsHandle, completions: VerbsHandle,
+        retaining owner: AnyObject? = nil
     ) throws(FabricError) -> VerbsHandle {
         var given = request
         defer { request = given }
         return try made(
             "The RDMA device cannot create a queue pair of \(given.sends) writes",
             mend: "Other programs may have used up its resources.",
-            of: [domain, completions], free: { lockstep_verbs_free_queue_pair($0) },
+            of: owner.map { [domain, completions, $0] } ?? [domain, completions],
+            free: { lockstep_verbs_free_queue_pair($0) },
             by: {
                 let result = lockstep_verbs_queue_pair(domain.pointer, completions.pointer, &given)
                 $0 = given.queue_pair

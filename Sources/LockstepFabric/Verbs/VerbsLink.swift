@@ -24,9 +24,7 @@ final class VerbsLink: RemoteLink {
         own = port.own.region
         ownKey = port.ownKey
         connection = memory.connections[channel.number]
-        sender = VerbsSender(
-            connection, to: target, depth: port.settings.queueDepth, mayWait: channel != .membership,
-            counters: port.counters)
+        sender = VerbsSender(connection, to: target, port.settings, counters: port.counters)
         mayReadLater = channel != .membership
         wordOffset = VerbsMemory.wordOffset(of: channel, behind: memory.mirror.size)
         ownWordOffset = VerbsMemory.wordOffset(of: channel, behind: own.size)
@@ -51,6 +49,7 @@ final class VerbsLink: RemoteLink {
     }
 
     func poll() {
+        if sender.hasBacklog { sender.post() }
         let word = memory.memory.mirror.loadAcquiring(wordOffset)
         guard word != lastWord else { return }
         lastWord = word

@@ -5,60 +5,77 @@ import Synchronization
 package final class VerbsMemory: RemoteMemory {
     package let mirror: Mirror
     package let pollers: Int
-    /// The data that the peer needs for its ``connect(to:)``.
+    /// The data that the peer needs for connecting.
     package let endpoint: VerbsEndpoint
     let port: VerbsPort
-    /// The mirror and, behind it, a word for each channel in which the peer says whether it parks.
+    let source: VerbsSource
+    /// The mirror and, behind it, a word for each channel in which the peer says whether it parks, and room for probes.
     let memory: MirrorMemory
     let connections: [VerbsConnection]
-    private let registration: VerbsHandle
-    private let target = Mutex<VerbsTarget?>(nil)
-    /// Channels whose probe has not arrived.
-    private let probing = Mutex<Set<FabricChannel>>([])
+    private let agreement = Mutex<(target: VerbsTarget, packetSize: VerbsPacketSize)?>(nil)
     private let isClosed = Atomic<Bool>(false)
 
     /// The words of the channels, each in a cache line of its own.
     private static let wordsSize = FabricChannel.all(pollers: PollerPartition.count).count * 64
+    /// The bytes after the mirror.
+    private static let tailSize = wordsSize + VerbsProbe.byteCount
 
     /// Returns the offset of a channel's word, after a mirror of `size` bytes.
     static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }
 
-    /// Creates the mirror and the queue pairs for a peer.
+    /// Creates the mirror and the queue pairs for a peer. The call blocks while the mirror is registered or zeroed.
     ///
     /// - Parameters:
     ///   - size: The size of the peer's region, and of this node's.
     ///   - pollers: The peer's number of pollers.
-    package init(on port: VerbsPort, size: Int, pollers: Int = 1) throws(FabricError) {
+    ///   - packetBytesMax: A limit for the size of packets, beside that of the port.
+    package init(on port: VerbsPort, size: Int, pollers: Int = 1, packetBytesMax: UInt32 = .max) throws(FabricError) {
         self.port = port
         self.pollers = pollers
-        memory = try MirrorMemory(size: size + Self.wordsSize)
+        source = try VerbsSource(port.choice.renewed(with: port.settings), on: port.device)
+        let lease = try port.mirrors.lease(size: size + Self.tailSize)
+        memory = lease.registration.memory
         mirror = Mirror(base: UnsafeRawPointer(memory.region.base), size: size)
-        let domain = try VerbsHandle.domain(on: port.device)
-        let registered = try VerbsHandle.memory(memory.region, of: memory, in: domain, isWritable: true)
-        registration = registered.handle
         var connections: [VerbsConnection] = []
         for channel in FabricChannel.all(pollers: max(pollers, port.own.pollers)) {
-            connections.append(try VerbsConnection(channel, on: port, receivingIn: domain))
+            connections.append(try VerbsConnection(channel, on: port, limits: source.attributes, receivingIn: lease))
         }
         self.connections = connections
         endpoint = VerbsEndpoint(
-            of: port, mirror: memory.region, key: registered.keys.remote, firstPacket: .random(in: 0..<1 << 24),
-            connections: connections
-        )
+            of: source, port.settings, mirror: lease.registration, packetBytesMax: packetBytesMax,
+            connections: connections)
+        port.monitor.watch(self)
     }
 
-    /// Connects to the peer, which may write this memory from then on.
+    /// Connects to a peer that has made an offer, and returns the answer for the peer's ``connect(to:)``.
+    ///
+    /// Both ends must use one size of packets, so only this end applies the MTU of the route.
+    package func accept(_ offer: VerbsEndpoint) throws(FabricError) -> VerbsEndpoint {
+        try check(offer)
+        let route = VerbsRoute(from: source.choice, to: offer)
+        var answer = endpoint
+        answer.packetBytes = min(endpoint.packetBytes, offer.packetBytes, route.mtu ?? .max)
+        try connect(answer, to: offer, by: route)
+        return answer
+    }
+
+    /// Connects to the peer, which may write this memory from then on. The call blocks while the route is resolved.
     ///
     /// Open a link only after the peer has connected too: earlier pushes are retried, but not for long.
     package func connect(to peer: VerbsEndpoint) throws(FabricError) {
+        try check(peer)
+        try connect(endpoint, to: peer, by: VerbsRoute(from: source.choice, to: peer))
+    }
+
+    private func check(_ peer: VerbsEndpoint) throws(FabricError) {
         guard peer.isEthernet == endpoint.isEthernet else {
             throw FabricError(
                 "RDMA cannot connect a node with RoCE to a node with InfiniBand. Use the fabric `.tcp()`.")
         }
-        guard peer.mirrorSize == UInt64(port.own.region.size + Self.wordsSize) else {
+        guard peer.mirrorSize == UInt64(port.own.region.size + Self.tailSize) else {
             throw FabricError(
                 """
-                A peer has room for a region of \(Int(clamping: peer.mirrorSize) - Self.wordsSize) bytes, and this node's has \
+                A peer has room for a region of \(Int(clamping: peer.mirrorSize) - Self.tailSize) bytes, and this node's has \
                 \(port.own.region.size). Give all nodes the same `regionBytes`.
                 """,
                 isConfiguration: true
@@ -72,15 +89,36 @@ package final class VerbsMemory: RemoteMemory {
                 """
             )
         }
-        let route = VerbsRoute(from: port, to: peer)
-        for (channel, connection) in zip(channels(from: port.own), connections) {
-            try connection.connect(channel, on: port, to: peer, by: route, firstPacket: endpoint.firstPacket)
-        }
-        target.withLock { $0 = VerbsTarget(address: peer.mirrorAddress, key: peer.mirrorKey) }
+        try endpoint.checkPartition(of: peer)
     }
 
+    private func connect(_ own: VerbsEndpoint, to peer: VerbsEndpoint, by route: VerbsRoute) throws(FabricError) {
+        let path = route.path(from: own, at: source.choice, to: peer, port.settings)
+        for (channel, connection) in zip(channels(from: port.own), connections) {
+            try connection.connect(channel, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
+        }
+        let target = VerbsTarget(address: peer.mirrorAddress, key: peer.mirrorKey)
+        let packetSize = VerbsPacketSize(bytes: path.mtu, portBytes: min(own.mtu, peer.mtu))
+        agreement.withLock { $0 = (target, packetSize) }
+    }
+
+    private var agreed: (target: VerbsTarget, packetSize: VerbsPacketSize) {
+        guard let agreed = agreement.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
+        return agreed
+    }
+
+    var target: VerbsTarget { agreed.target }
+
+    /// The offset in the peer's memory at which probes write.
+    var probeOffset: Int { port.own.region.size + Self.wordsSize }
+
+    /// The size of packets to a connected peer.
+    package var packetSize: VerbsPacketSize { agreed.packetSize }
+
+    /// The port, the address and the size of packets by which a connected peer is reached, as readable text.
+    package var reason: String { "\(source.choice.reason); packets of \(packetSize.bytes) bytes" }
+
     package func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink {
-        guard let target = target.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
         precondition(own === port.own, "a link must push the region that its port was opened with")
         return VerbsLink(channel, to: self, at: target)
     }
@@ -94,36 +132,6 @@ package final class VerbsMemory: RemoteMemory {
     /// Stops all sending and receiving.
     package func fence() {
         for connection in connections { connection.fence() }
-    }
-
-    // MARK: - Agreeing
-
-    /// The bytes of ``endpoint``, to send to the peer.
-    package var offer: [UInt8] { endpoint.bytes }
-
-    /// Connects to the peer that has sent this offer.
-    package func connect(to offer: [UInt8]) throws(FabricError) { try connect(to: VerbsEndpoint(offer)) }
-
-    /// Tests each channel with a harmless write. Call it after the peer has connected, and before opening a link.
-    package func probe() throws(FabricError) {
-        guard let target = target.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
-        for (channel, connection) in zip(channels(from: port.own), connections) {
-            try connection.probe(
-                target, at: Self.wordOffset(of: channel, behind: port.own.region.size))
-        }
-        port.counters.add(requests: connections.count, doorbells: connections.count, wakes: 0)
-        probing.withLock { $0 = Set(channels(from: port.own)) }
-    }
-
-    /// Returns true once all probes have arrived. Throws if one never will.
-    package func isProbed() throws(FabricError) -> Bool {
-        try probing.withLock { probing throws(FabricError) in
-            for channel in probing where try connections[channel.number].takeProbe() {
-                probing.remove(channel)
-                port.counters.add(completions: 1)
-            }
-            return probing.isEmpty
-        }
     }
 
     deinit { fence() }

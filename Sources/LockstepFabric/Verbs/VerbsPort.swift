@@ -9,13 +9,14 @@ package final class VerbsPort: Sendable {
     package let choice: RDMAChoice
     let settings: VerbsSettings
     let own: SharedMemoryRegion
-    let attributes: lockstep_verbs_port
     let device: VerbsHandle
     let domain: VerbsHandle
     /// The key of the node's own region.
     let ownKey: UInt32
     private let ownMemory: VerbsHandle
     package let waker: VerbsWaker
+    package let monitor: VerbsMonitor
+    let mirrors: VerbsMirrorPool
     let counters = VerbsCounters()
 
     /// The requests of this node to the device so far.
@@ -29,25 +30,15 @@ package final class VerbsPort: Sendable {
         self.own = own
         self.settings = settings
         device = try VerbsHandle.device(choice.port.device)
-        var attributes = lockstep_verbs_port()
-        let result = lockstep_verbs_query(device.pointer, UInt8(choice.port.number), &attributes)
-        guard result == 0 else {
-            throw .system(
-                "The RDMA port \(choice.port.device):\(choice.port.number) cannot be queried", -result,
-                mend: "Load the device's driver again, or use another port."
-            )
-        }
-        guard attributes.is_unordered == 0 else {
-            throw FabricError(
-                "\(choice.port.device) places writes in any order (iWARP). Use RoCE v2, InfiniBand or TCP."
-            )
-        }
-        self.attributes = attributes
+        // A port that cannot be queried is refused before any memory is locked.
+        _ = try VerbsSource(choice, on: device)
+        mirrors = try VerbsMirrorPool(on: device, beside: own.region.size, lockedBytesMax: settings.lockedBytesMax)
         domain = try VerbsHandle.domain(on: device)
         let registered = try VerbsHandle.memory(own.region, of: own, in: domain, isWritable: false)
         ownMemory = registered.handle
         ownKey = registered.keys.local
         waker = try VerbsWaker(device, own: own)
+        monitor = try VerbsMonitor(choice, on: device, mirrors, endingWith: waker)
     }
 
     deinit { waker.end() }

@@ -5,19 +5,21 @@ import CLockstep
 /// Writes are collected and posted as one linked list, so that the device is told once. Data that may change later is
 /// copied to its request's slot when it is added. One request in many asks for a completion, which frees all before it.
 ///
-/// When the queue is full, a poller waits for a completion, at most until the device gives the peer up. The membership's thread
-/// would miss its heartbeats to all other peers meanwhile, so its writes go to a backlog.
+/// When the queue is full, further writes go to a backlog. No thread waits for room: an adapter may take seconds to give a
+/// dead peer up, and the thread must serve the other peers and the view change meanwhile.
 final class VerbsSender {
     static let slotBytes = 256
     /// The time allowed for the last writes, in nanoseconds.
     private static let lastWordsMax: Int64 = 5_000_000
-    /// The limit of writes in the backlog, which is 4 MiB. A peer that is further behind is given up.
-    private static let backlogMax = 1 << 14
 
     private struct LateWrite {
-        let bytes: [UInt8]
+        enum Source {
+            case copy([UInt8], isLast: Bool)
+            case registered(UnsafeMutableRawBufferPointer, key: UInt32)
+        }
+
+        let source: Source
         let offset: Int
-        let isLast: Bool
         var isWaking = false
     }
 
@@ -26,25 +28,24 @@ final class VerbsSender {
     private let slots: Region
     private let target: VerbsTarget
     private let depth: UInt64
+    private let backlogMax: Int
     private let counters: VerbsCounters
-    private let mayWait: Bool
     private var writes: [lockstep_verbs_write] = []
     /// The writes for which the queue had no room, oldest first.
-    private var backlog: [LateWrite] = []
+    private var backlog: ArraySlice<LateWrite> = []
     private var completed = [lockstep_verbs_completion](repeating: lockstep_verbs_completion(), count: 16)
     /// The numbers of requests added and completed.
     private var (added, done): (UInt64, UInt64) = (0, 0)
     /// True if the device has given up on the peer or refuses requests: no more data is sent or received.
     private(set) var isBroken = false
 
-    /// - Parameter mayWait: False if the calling thread must not wait for the peer. It may then add copies only.
-    init(_ connection: VerbsConnection, to target: VerbsTarget, depth: Int, mayWait: Bool, counters: VerbsCounters) {
+    init(_ connection: VerbsConnection, to target: VerbsTarget, _ settings: VerbsSettings, counters: VerbsCounters) {
         self.connection = connection
         end = connection.sender
         slots = connection.slots.region
         self.target = target
-        self.depth = UInt64(depth)
-        self.mayWait = mayWait
+        depth = UInt64(settings.queueDepth)
+        backlogMax = settings.backlogMax
         self.counters = counters
         writes.reserveCapacity(Int(LOCKSTEP_VERBS_WRITES_MAX))
     }
@@ -58,9 +59,24 @@ final class VerbsSender {
     ///
     /// - Parameter isLast: True for a write whose completion ``drain()`` waits for.
     func add(copyOf bytes: UnsafeRawBufferPointer, to offset: Int, isLast: Bool = false) {
-        guard !mayWait, !isBroken, isFull || hasBacklog else { return stage(bytes, to: offset, isLast: isLast) }
-        guard backlog.count < Self.backlogMax else { return giveUp() }
-        backlog.append(LateWrite(bytes: Array(bytes), offset: offset, isLast: isLast))
+        if makeRoom() {
+            stage(bytes, to: offset, isLast: isLast)
+        } else {
+            postpone(.copy(Array(bytes), isLast: isLast), to: offset)
+        }
+    }
+
+    /// Returns true if the queue has room for a write, and no earlier write waits in the backlog.
+    private func makeRoom() -> Bool {
+        guard isFull || hasBacklog else { return true }
+        postBacklog()
+        return !isFull && !hasBacklog
+    }
+
+    private func postpone(_ source: LateWrite.Source, to offset: Int) {
+        guard !isBroken else { return }
+        guard backlog.count < backlogMax else { return giveUp() }
+        backlog.append(LateWrite(source: source, offset: offset))
     }
 
     private func stage(_ bytes: UnsafeRawBufferPointer, to offset: Int, isLast: Bool) {
@@ -78,6 +94,14 @@ final class VerbsSender {
 
     /// Adds a write of bytes in registered memory that do not change before it is done.
     func add(_ bytes: UnsafeMutableRawBufferPointer, key: UInt32, to offset: Int) {
+        if makeRoom() {
+            refer(to: bytes, key: key, at: offset)
+        } else {
+            postpone(.registered(bytes, key: key), to: offset)
+        }
+    }
+
+    private func refer(to bytes: UnsafeMutableRawBufferPointer, key: UInt32, at offset: Int) {
         guard let request = nextRequest() else { return }
         add(request, bytes, key: key, to: offset, flags: 0)
     }
@@ -97,13 +121,9 @@ final class VerbsSender {
         writes.append(write)
     }
 
-    /// Makes room for one more request; nil if nothing gets through any more.
+    /// Returns the number of the next request, for which the queue must have room; nil if nothing gets through any more.
     private func nextRequest() -> UInt64? {
         if writes.count == Int(LOCKSTEP_VERBS_WRITES_MAX) { ringDoorbell() }
-        if isFull {
-            ringDoorbell()
-            while isFull, !isBroken { look() }
-        }
         guard !isBroken else { return nil }
         defer { added += 1 }
         return added
@@ -114,12 +134,19 @@ final class VerbsSender {
     /// - Parameter isWaking: True if the last write wakes the peer.
     func post(waking isWaking: Bool = false) {
         guard hasBacklog else { return ringDoorbell(waking: isWaking) }
-        if isWaking { backlog[backlog.count - 1].isWaking = true }
+        if isWaking { backlog[backlog.endIndex - 1].isWaking = true }
+        postBacklog()
+    }
+
+    private func postBacklog() {
         look()
-        let next = Array(backlog.prefix(Int(depth - (added - done))))
-        backlog.removeFirst(next.count)
-        for write in next {
-            write.bytes.withUnsafeBytes { stage($0, to: write.offset, isLast: write.isLast) }
+        while !isFull, let write = backlog.popFirst() {
+            // A slice keeps the storage of the writes that were removed from it.
+            if backlog.startIndex > backlog.count { backlog = ArraySlice(Array(backlog)) }
+            switch write.source {
+            case .copy(let bytes, let isLast): bytes.withUnsafeBytes { stage($0, to: write.offset, isLast: isLast) }
+            case .registered(let bytes, let key): refer(to: bytes, key: key, at: write.offset)
+            }
             if write.isWaking { ringDoorbell(waking: true) }
         }
         ringDoorbell()
@@ -158,6 +185,7 @@ final class VerbsSender {
 
     /// Breaks both directions: a peer that hears nothing of this node cannot know when to wake it.
     private func giveUp() {
+        guard !isBroken else { return }
         isBroken = true
         backlog = []
         connection.fence()

@@ -1,15 +1,28 @@
-/// The settings of queue pairs.
+/// The settings of a port and its queue pairs.
 package struct VerbsSettings: Sendable, Equatable {
     /// The limit of bytes that a request carries inline. Writes above this limit, or the device's, are copied to a slot
     /// of registered memory.
     package var inlineBytes = 128
     /// The limit of writes in flight to one peer.
     package var queueDepth = 512
+    /// The limit of writes that wait for a full queue, whose copies take at most 64 MiB. A peer that is further behind is
+    /// given up.
+    package var backlogMax = 1 << 18
     /// The time that the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
+    /// An adapter may wait longer, so no thread may depend on this time.
     package var timeout: UInt8 = 12
-    /// The number of retransmissions. With the timeout of 17 ms, a dead peer is known after a few tenths of a second. 7
-    /// would be for ever on some devices.
+    /// The number of retransmissions. 7 would be for ever on some devices.
     package var retries: UInt8 = 5
+    /// The index of the address to use; nil for the best address.
+    package var gidIndex: Int?
+    /// The key of the InfiniBand partition to use; nil for the best partition.
+    package var partitionKey: UInt16?
+    /// The traffic class of packets; nil for that of the route.
+    package var trafficClass: UInt8?
+    /// The service level of packets; nil for that of the route.
+    package var serviceLevel: UInt8?
+    /// The limit of bytes that the node's region and all mirrors lock together.
+    package var lockedBytesMax = Int.max
 
     package init() {}
 

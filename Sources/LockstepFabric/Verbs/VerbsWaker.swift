@@ -7,7 +7,9 @@ package final class VerbsWaker: Sendable {
     let channel: VerbsHandle
     private let descriptor: Int32
     private let wakers: [FabricWaker]
-    private let (leaving, leave): (Int32, Int32)
+    /// A descriptor that is readable from ``end()`` on.
+    let leaving: Int32
+    private let leave: Int32
 
     init(_ device: VerbsHandle, own: SharedMemoryRegion) throws(FabricError) {
         (channel, descriptor) = try VerbsHandle.channel(on: device)
@@ -37,6 +39,8 @@ package final class VerbsWaker: Sendable {
             ]
             guard poll(&waits, 2, -1) > 0 else { continue }
             if waits[1].revents != 0 { return }
+            // The descriptor of a removed device reports an error for ever.
+            guard waits[0].revents == Int16(POLLIN) else { return }
             var tag: UInt64 = 0
             while lockstep_verbs_announced(channel.pointer, &tag) == 0 { wakers[Int(tag)].wake() }
         }

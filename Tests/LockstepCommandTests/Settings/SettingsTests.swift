@@ -42,6 +42,10 @@ struct SettingsTests {
         (expected.stallTimeout, expected.diskTimeout) = (.seconds(5), .seconds(6))
         (expected.memoryLimitBytes, expected.regionBytes, expected.ringBytes) = (2 << 30, 64 << 20, 8192)
         expected.pollers = .numaNodes([0, 1])
+        expected.rdmaGidIndex = 3
+        expected.rdmaPartitionKey = 0x8001
+        expected.rdmaTrafficClass = 106
+        expected.rdmaServiceLevel = 5
         let given = settings([
             "LISTEN": "a.shop:1", "SEEDS": "a.shop:1, [fd00::7]:2", "FABRIC": "verbs:mlx5_0:2", "SECURITY": "tls:/tls",
             "KEY_FILE": "/key", "DATA_DIRECTORY": "/data", "MONITORING": "0.0.0.0:3", "ROLE": "reader",
@@ -50,6 +54,8 @@ struct SettingsTests {
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
             "MONITORING_PASSWORD": "sesame",
+            "RDMA_GID_INDEX": "3", "RDMA_PARTITION_KEY": "0x8001", "RDMA_TRAFFIC_CLASS": "106",
+            "RDMA_SERVICE_LEVEL": "5",
         ])
         #expect(try given.configuration() == expected)
     }
@@ -60,7 +66,7 @@ struct SettingsTests {
             ("NAME", "a b"), ("EXPECTING", "65"), ("JOIN_TIMEOUT", "30"), ("FAILURE_TIMEOUT", "1ms"),
             ("SEEDS", "a:1,b"),
             ("LISTEN", "a:1"), ("RING_BYTES", "99999999999GiB"), ("POLLERS", "3"), ("FABRIC", "verbs::"),
-            ("LABELS", "zone"),
+            ("LABELS", "zone"), ("RDMA_GID_INDEX", "3"), ("RDMA_PARTITION_KEY", "8001"), ("RDMA_TRAFFIC_CLASS", "256"),
             ("KEY_FILE", ""), ("SETTINGS_FILE", "/dev/zero"), ("SETTINGS_FILE", "/missing"),
         ])
     func wrongValue(name: String, text: String) {

@@ -39,7 +39,7 @@ struct RDMAChoiceTests {
             ("0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2", "Ethernet"),
             ("fd77:0000:0000:0000:0000:0000:0000:0001", "RoCE v2", "Ethernet"),
             ("fe80:0000:0000:0000:0000:00ff:fe00:0001", "RoCE v2", "Ethernet"),
-            ("fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB", "InfiniBand"),
+            ("fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB/RoCE v1", "InfiniBand"),
         ]
         let reaches = try kinds.map { gid, type, linkLayer in
             let device = FakeDevice("mlx5_0")
@@ -68,7 +68,7 @@ struct RDMAChoiceTests {
     func named() throws {
         let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
         for device in [first, second] {
-            try device.add(gid: 0, "fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB", linkLayer: "InfiniBand")
+            try device.add(gid: 0, "fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB/RoCE v1", linkLayer: "InfiniBand")
         }
         let ports = first.ports + second.ports
         #expect(try RDMAChoice(among: ports).port.device == "mlx5_0")
@@ -102,7 +102,9 @@ struct RDMAChoiceTests {
         try device.add(gid: 0, "0000:0000:0000:0000:0000:0000:0000:0000", "RoCE v2")
         try device.add(gid: 10, "fe80:0000:0000:0000:0000:00ff:fe00:0001", "RoCE v2", interface: "eth0")
         let port = try #require(device.ports.first)
-        #expect(port.rate == "100 Gb/sec (4X EDR)" && port.isActive && port.isOrdered && port.linkLayer == .ethernet)
+        #expect(
+            port.rate == "100 Gb/sec (4X EDR)" && port.isActive && port.transport == .infiniBand
+                && port.linkLayer == .ethernet)
         #expect(port.addresses.map(\.index) == [10])
         #expect(port.addresses[0].interface == "eth0")
         #expect(RDMAPort.all(in: "/nowhere").isEmpty)

@@ -1,4 +1,5 @@
 import Foundation
+import Testing
 
 @testable import LockstepFabric
 
@@ -27,6 +28,8 @@ extension VerbsHost {
         let port = try VerbsPort(choices[index], own: own, settings: settings)
         let waker = port.waker
         Thread.detachNewThread { waker.serve() }
+        let monitor = port.monitor
+        Thread.detachNewThread { monitor.serve { _ in } }
         return port
     }
 
@@ -41,22 +44,26 @@ extension VerbsHost {
             VerbsMemory(on: ports[1], size: regionSize, pollers: first.pollers),
             VerbsMemory(on: ports[0], size: regionSize, pollers: second.pollers),
         ]
-        let endpoints = try memories.map { try VerbsEndpoint($0.endpoint.bytes) }
-        try memories[0].connect(to: endpoints[1])
-        try memories[1].connect(to: endpoints[0])
+        let offer = try VerbsEndpoint(memories[1].endpoint.bytes)
+        try memories[1].connect(to: memories[0].accept(offer))
         return memories
     }
 
     /// Returns the kernel's report of the resources in use on all devices.
-    static func resources() throws -> String {
+    static func resources() throws -> String { try run("rdma resource show") }
+
+    /// Runs a line of the shell, and returns its output.
+    @discardableResult
+    static func run(_ command: String) throws -> String {
         let output = Pipe()
         let process = Process()
         process.executableURL = URL(filePath: "/usr/bin/env")
-        process.arguments = ["rdma", "resource", "show"]
+        process.arguments = ["sh", "-c", command]
         process.standardOutput = output
         try process.run()
         let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
         process.waitUntilExit()
+        try #require(process.terminationStatus == 0, "\(command)")
         return text
     }
 }

@@ -34,7 +34,7 @@ struct VerbsTests {
         #expect(link.counts == VerbsCounts(requests: 5, doorbells: 1))
     }
 
-    @Test("A full send queue waits for completions, which only some requests generate")
+    @Test("A full send queue is freed by completions, which only some requests generate")
     func fullQueue() throws {
         var settings = VerbsSettings()
         settings.queueDepth = 8
@@ -44,16 +44,18 @@ struct VerbsTests {
             link.first.push(link.offset..<link.offset + 8)
             link.first.flush(waking: false)
         }
-        while link.arrived.loadAcquiring(link.offset) < 1000 {}
+        while link.arrived.loadAcquiring(link.offset) < 1000 { link.first.poll() }
         #expect(link.counts.requests == 1000)
         #expect((492...500).contains(link.counts.completions))
     }
 
-    @Test("Membership rows that find the send queue full arrive later, in order, and wake a parked peer")
-    func backlog() throws {
+    @Test(
+        "Pushes that find the send queue full arrive later, in order, and wake a parked peer",
+        arguments: FabricChannel.all(pollers: 1))
+    func backlog(channel: FabricChannel) throws {
         var settings = VerbsSettings()
         settings.queueDepth = 8
-        let link = try LinkedPair(settings, channel: .membership)
+        let link = try LinkedPair(settings, channel: channel)
         while !link.second.prepareToPark() { link.first.poll() }
         for value in 1...1000 as ClosedRange<UInt64> {
             link.own.store(value, at: link.offset)
@@ -69,16 +71,103 @@ struct VerbsTests {
         #expect(link.counts.wakes == 1)
     }
 
-    @Test("The membership's thread does not wait for a peer that takes no writes")
-    func silentPeer() throws {
-        let link = try LinkedPair(VerbsSettings(givingUpAfter: .seconds(20)), channel: .membership)
+    @Test("Ring bytes that find the send queue full arrive before their counter")
+    func longBacklog() throws {
+        var settings = VerbsSettings()
+        settings.queueDepth = 8
+        let link = try LinkedPair(settings)
+        for _ in 0..<1000 { link.first.push(link.offset..<link.offset + 8) }
+        link.own.store(7, at: link.offset + 1016)
+        link.first.push(link.offset + 8..<link.offset + 1024)
+        link.own.store(1, at: link.offset)
+        link.first.push(link.offset..<link.offset + 8)
+        link.first.flush(waking: false)
+        while link.arrived.loadAcquiring(link.offset) == 0 { link.first.poll() }
+        #expect(link.arrived.loadAcquiring(link.offset + 1016) == 7)
+    }
+
+    @Test(
+        "No thread waits for a peer that takes no writes, and its backlog has a limit",
+        arguments: FabricChannel.all(pollers: 1))
+    func silentPeer(channel: FabricChannel) throws {
+        var settings = VerbsSettings(givingUpAfter: .seconds(3600))
+        settings.backlogMax = 5000
+        let link = try LinkedPair(settings, channel: channel)
         link.second.close()
-        for _ in 0..<2000 {
-            link.first.push(link.offset..<link.offset + 8)
-            link.first.flush(waking: false)
+        for size in [8, 1024] {
+            for _ in 0..<1000 {
+                link.first.push(link.offset..<link.offset + size)
+                link.first.flush(waking: false)
+            }
         }
         // The pushes have returned while the device is still trying.
-        #expect(!link.first.prepareToPark())
+        #expect(link.memory.isOpen && !link.first.prepareToPark())
+        for _ in 0..<settings.backlogMax { link.first.push(link.offset..<link.offset + 8) }
+        #expect(!link.memory.isOpen)
+    }
+
+    @Test("A probe tells a path that drops full packets from a healthy path", arguments: [1500, 4200])
+    func probe(mtu: Int) throws {
+        try VerbsHost.run("ip link set port2 mtu \(mtu)")
+        defer { #expect(throws: Never.self) { try VerbsHost.run("ip link set port2 mtu 4200") } }
+        let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-probe-\($0)", size: regionSize) }
+        let memories = try VerbsHost.pair(regions[0], regions[1], VerbsSettings(givingUpAfter: .seconds(3)))
+        defer { withExtendedLifetime(memories) {} }
+        var probe = try VerbsProbe(memories[1])
+        var outcome = VerbsProbe.Outcome.pending
+        while outcome == .pending { outcome = try probe.check() }
+        #expect(outcome == (mtu == 1500 ? .fullPacketsLost : .arrived))
+    }
+
+    @Test("A new connection takes the zeroed mirror of a former connection, and locked memory has a limit")
+    func mirrorPool() throws {
+        var settings = VerbsSettings()
+        settings.lockedBytesMax = regionSize * 5 / 2
+        let port = try VerbsHost.open(0, SharedMemoryRegion(name: "verbs-pool", size: regionSize), settings)
+        func connect() throws -> UInt32 {
+            let memory = try VerbsMemory(on: port, size: regionSize)
+            #expect(memory.mirror.loadAcquiring(0) == 0)
+            memory.memory.region.store(1, at: 0)
+            #expect(throws: FabricError.self) { try VerbsMemory(on: port, size: regionSize) }
+            return withExtendedLifetime(memory) { memory.endpoint.mirrorKey }
+        }
+        let key = try connect()
+        #expect(try connect() == key)
+        port.mirrors.releaseSpares(returnedBefore: .max)
+        #expect(try connect() != key)
+    }
+
+    @Test("An address that moves to another index closes its connections only, and new connections follow it")
+    func movedAddress() throws {
+        try VerbsHost.run("ip address add 10.78.0.1/32 dev h1")
+        defer { #expect(throws: Never.self) { try VerbsHost.run("ip address flush dev h1 to 10.78.0.0/24") } }
+        func choice() throws -> RDMAChoice { try RDMAChoice(among: RDMAPort.all(), reachedAt: "10.78.0.1") }
+        while try choice().address.text != "10.78.0.1" { usleep(1000) }
+        let region = try SharedMemoryRegion(name: "verbs-moved", size: regionSize)
+        let port = try VerbsHost.open(0, region, VerbsSettings(), [choice()])
+        let memory = try VerbsMemory(on: port, size: regionSize)
+        let bystander = try VerbsMemory(on: VerbsHost.open(0, region), size: regionSize)
+        try VerbsHost.run("ip address del 10.78.0.1/32 dev h1")
+        while memory.isOpen { usleep(1000) }
+        try VerbsHost.run("ip address add 10.78.0.2/32 dev h1 && ip address add 10.78.0.1/32 dev h1")
+        while try choice().address.text != "10.78.0.1" { usleep(1000) }
+        let moved = try VerbsMemory(on: port, size: regionSize).source.choice.address
+        #expect(moved.text == "10.78.0.1" && moved.index != port.choice.address.index)
+        #expect(bystander.isOpen)
+    }
+
+    @Test("An overrun closes the connections of one peer, and a failed device closes all")
+    func failureEvents() throws {
+        let port = try VerbsHost.open(0, SharedMemoryRegion(name: "verbs-events", size: regionSize))
+        let memories = try (0..<2).map { _ in try VerbsMemory(on: port, size: regionSize) }
+        var event = lockstep_verbs_event()
+        event.kind = LOCKSTEP_VERBS_EVENT_QUEUE_FAILED
+        event.queue = UInt(bitPattern: memories[0].connections[1].sender.completions.pointer)
+        #expect(port.monitor.handle(event))
+        #expect(memories.map(\.isOpen) == [false, true])
+        event.kind = LOCKSTEP_VERBS_EVENT_DEVICE_FAILED
+        #expect(port.monitor.handle(event))
+        #expect(!memories[1].isOpen && port.monitor.hasDeviceFailed)
     }
 
     @Test(
@@ -205,7 +294,8 @@ private struct LinkedPair {
     let offset: Int
     let arrived: Mirror
     let first, second: any RemoteLink
-    private let port: VerbsPort
+    /// The second node's memory, as the first node sees it.
+    let memory: VerbsMemory
 
     init(
         _ settings: VerbsSettings = VerbsSettings(), channel: FabricChannel = .polling,
@@ -216,11 +306,11 @@ private struct LinkedPair {
         let memories = try VerbsHost.pair(regions[0], regions[1], settings, choices)
         own = regions[0].region
         arrived = memories[0].mirror
-        port = memories[1].port
+        memory = memories[1]
         first = memories[1].open(channel, from: regions[0])
         second = memories[0].open(channel, from: regions[1])
     }
 
     /// The counts of the first node's RDMA operations.
-    var counts: VerbsCounts { port.counts }
+    var counts: VerbsCounts { memory.port.counts }
 }

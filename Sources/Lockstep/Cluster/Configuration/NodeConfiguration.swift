@@ -1,3 +1,4 @@
+import LockstepFabric
 import LockstepProtocol
 
 /// The settings that a node needs to join its cluster. Three have no default; the rest need no change.
@@ -20,6 +21,17 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var key = ClusterKey.ofThisUser
     /// The transport between this node and the others. All nodes of a cluster must use the same one.
     public var fabric = FabricChoice.auto()
+    /// The index of the RDMA port's address (GID) that this node uses: 0 to 255. If nil, the node chooses an address, and
+    /// follows that address when its index changes.
+    public var rdmaGidIndex: Int?
+    /// The key of the InfiniBand partition that this node uses, such as `0x8001`; its highest bit does not matter. If nil, the
+    /// node uses the highest key of its port.
+    public var rdmaPartitionKey: Int?
+    /// The traffic class of this node's RDMA packets: 0 to 255. In RoCE v2, its upper six bits are the DSCP. If nil, the
+    /// route decides.
+    public var rdmaTrafficClass: Int?
+    /// The service level of this node's RDMA packets: 0 to 15 in InfiniBand, and 0 to 7 in RoCE. If nil, the route decides.
+    public var rdmaServiceLevel: Int?
     /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
     /// Port 0 is one that the system chooses.
     public var listen: NodeAddress?
@@ -130,6 +142,10 @@ public struct NodeConfiguration: Sendable, Hashable {
             (1...64).contains(expecting), "`expecting` is \(expecting); it must be 1 to 64 nodes."
         )
         try checkNetwork()
+        try check(rdmaSetting: "rdmaGidIndex", rdmaGidIndex, in: 0...255)
+        try check(rdmaSetting: "rdmaPartitionKey", rdmaPartitionKey, in: 1...0xFFFF)
+        try check(rdmaSetting: "rdmaTrafficClass", rdmaTrafficClass, in: 0...255)
+        try check(rdmaSetting: "rdmaServiceLevel", rdmaServiceLevel, in: 0...15)
         if let address = monitoring?.listen {
             try Self.require(
                 address.isValid, "`monitoring` listens at \(address); it needs a host, and a port from 0 to 65535.")
@@ -211,6 +227,29 @@ public struct NodeConfiguration: Sendable, Hashable {
                 "`listen` must be an address at which others reach this node, and not \(listen?.host ?? "")."
             )
         }
+    }
+
+    private func check(rdmaSetting name: String, _ value: Int?, in range: ClosedRange<Int>) throws(LockstepError) {
+        guard let value else { return }
+        try Self.require(
+            range.contains(value), "`\(name)` is \(value); it must be \(range.lowerBound) to \(range.upperBound).")
+        let mayUseRDMA =
+            switch fabric {
+            case .auto, .verbs: listen != nil
+            case .sharedMemory, .tcp: false
+            }
+        try Self.require(
+            mayUseRDMA,
+            "`\(name)` is set, but this node never uses RDMA. Remove the setting, or choose the fabric `.verbs()`.")
+    }
+
+    var verbsSettings: VerbsSettings {
+        var settings = VerbsSettings(givingUpAfter: failureTimeout)
+        settings.gidIndex = rdmaGidIndex
+        settings.partitionKey = rdmaPartitionKey.map { UInt16(clamping: $0) }
+        settings.trafficClass = rdmaTrafficClass.map { UInt8(clamping: $0) }
+        settings.serviceLevel = rdmaServiceLevel.map { UInt8(clamping: $0) }
+        return settings
     }
 
     var traits: NodeTraits {

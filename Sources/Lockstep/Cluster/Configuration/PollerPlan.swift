@@ -87,9 +87,10 @@ extension NodeConfiguration {
         // The NUMA node is only a hint. Opening the fabric chooses the device again, and reports the error.
         switch fabric {
         case .verbs(let device, let port, _):
-            choice = try? RDMAChoice(among: RDMAPort.all(), device: device, port: port, reachedAt: listen?.host)
+            choice = try? RDMAChoice(
+                among: RDMAPort.all(), device: device, port: port, reachedAt: listen?.host, settings: verbsSettings)
         case .auto where listen != nil:
-            choice = try? RDMAChoice(among: RDMAPort.all(), reachedAt: listen?.host)
+            choice = try? RDMAChoice(among: RDMAPort.all(), reachedAt: listen?.host, settings: verbsSettings)
         case .auto, .sharedMemory, .tcp:
             choice = nil
         }

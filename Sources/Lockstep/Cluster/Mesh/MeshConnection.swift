@@ -13,8 +13,8 @@ final class MeshConnection: Connection<MeshMessage> {
     /// The node's memory, if it is on another host, and the channels that are connected with it.
     var memory: (any RemoteMemory)?
     var channels: Set<FabricChannel> = []
-    /// The time by which the RDMA probe must have arrived; nil without a probe.
-    var probedUntil: Int64?
+    /// The progress of the agreement on RDMA.
+    var rdma = RDMAStep.notBegun
     /// The reason for the choice of fabric.
     var reason = ""
     /// True once the node's memory is connected on all channels.

@@ -64,6 +64,7 @@ extension MeshLoop {
         }
         let rdma = network.rdma
         guard !rdma.isRequired else { throw .malformed("it calls over TCP a node that must not use it") }
+        caller.rdma = .ended
         if caller.reason.isEmpty {
             caller.reason = rdma.obstacle(to: node) ?? "the node \"\(node.name)\" has chosen it"
         }
@@ -90,14 +91,25 @@ extension MeshLoop {
 
     func hasAllChannels(_ connection: MeshConnection) -> Bool {
         guard let network = plan.network, let memory = connection.memory else { return false }
-        return memory is VerbsMemory || connection.channels.count == memory.channels(from: network.region).count
+        if memory is VerbsMemory {
+            if case .ended = connection.rdma { return true }
+            return false
+        }
+        return connection.channels.count == memory.channels(from: network.region).count
     }
 
     /// Reports a node whose memory is connected.
     func announce(_ node: MeshNode, _ connection: MeshConnection) {
         guard let memory = connection.memory else { return }
         connection.isWhole = true
-        if memory is VerbsMemory { connection.reason = plan.network?.rdma.device?.choice.reason ?? "" }
+        if let memory = memory as? VerbsMemory {
+            connection.reason = memory.reason
+            if memory.packetSize.isReduced {
+                plan.logger.warning(
+                    "RDMA uses smaller packets than both ports allow; check the MTU of the switches",
+                    metadata: ["node": "\(node.name)", "bytes": "\(memory.packetSize.bytes)"])
+            }
+        }
         plan.logger.info(
             "connected",
             metadata: [

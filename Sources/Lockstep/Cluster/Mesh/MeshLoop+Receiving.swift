@@ -17,6 +17,11 @@ extension MeshLoop {
             announce(node, connection)
         case (.rdma(let offer), let node?) where !connection.isWhole:
             try take(offer, of: node, over: connection)
+        case (.probeArrived, let node?):
+            try noteProbeArrived(of: node, over: connection)
+        case (.fullPacketsLost, let node?) where connection.called != nil:
+            guard case .awaitingProbe = connection.rdma else { throw .outOfTurn }
+            offerSmallerPackets(to: node, on: connection)
         case (.noRDMA(let sentence), _?) where !connection.isWhole && !(connection.memory is any StreamMemory):
             avoidRDMA(sentence, telling: nil, on: connection)
         case (.reject(_, let sentence), let node?) where !connection.isWhole:

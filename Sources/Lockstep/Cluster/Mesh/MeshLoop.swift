@@ -14,6 +14,8 @@ final class MeshLoop: SocketLoop {
         case sendPaced(kind: UInt16, [UInt8], to: UInt64)
         case disconnect(UInt64)
         case count(PendingReply)
+        /// Another thread has finished a step of the agreement on RDMA, for the connection with this number.
+        case continueRDMA(Result<RDMAPreparation, FabricError>, connection: UInt64)
         case close
     }
 
@@ -65,6 +67,8 @@ final class MeshLoop: SocketLoop {
                 if connection.node != nil { _ = connection.send(.goodbye) }
                 drop(connection)
             }
+        case .continueRDMA(let result, let number):
+            if let connection = sockets[number] { continueRDMA(with: result, on: connection) }
         case .count(let reply):
             reply.succeed(resources)
         case .close:
@@ -91,7 +95,7 @@ final class MeshLoop: SocketLoop {
     }
 
     var deadline: Int64? {
-        let isProbing = connections.contains { $0.probedUntil != nil }
+        let isProbing = connections.contains { $0.rdma.isProbing }
         return isProbing ? lockstep_monotonic_ns() + ControlLimit.probeNanoseconds : recalls.map(\.due).min()
     }
 
@@ -163,6 +167,7 @@ extension MeshLoop {
     func drop(_ connection: MeshConnection) {
         _ = sockets.remove(connection)
         connection.close()
+        connection.rdma = .ended
         connection.memory?.close()
         // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
         if connection.ending != .left { (connection.memory as? VerbsMemory)?.fence() }

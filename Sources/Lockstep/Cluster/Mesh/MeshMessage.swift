@@ -12,10 +12,14 @@ enum MeshMessage: Equatable, Codable {
     /// The calling node, on a connection for a channel of the fabric; and the answer.
     case branch(of: UInt64)
     case attached
-    /// The caller has all connections, or has seen that its RDMA probe arrives.
+    /// The caller has all connections, or knows that the RDMA probes of both nodes have arrived.
     case whole
     /// The addresses of the sender's queue pairs for RDMA.
     case rdma([UInt8])
+    /// The sender's RDMA probe has arrived.
+    case probeArrived
+    /// The full packets of the called node's RDMA probe were lost.
+    case fullPacketsLost
     /// RDMA does not connect the two nodes after all.
     case noRDMA(sentence: String)
     /// A payload whose arrival the receiver confirms, for the sender's ``Pacer``; and the confirmation.
@@ -35,7 +39,7 @@ extension MeshMessage: ControlMessage {
         case .hello(let cluster, let node): cluster.fitsName && node.isValid
         case .reject(_, let sentence), .noRDMA(let sentence): sentence.fitsSentence
         case .rdma(let offer): (1...ControlLimit.offerBytesMax).contains(offer.count)
-        case .goodbye, .post, .paced, .arrived, .branch, .attached, .whole: true
+        case .goodbye, .post, .paced, .arrived, .branch, .attached, .whole, .probeArrived, .fullPacketsLost: true
         }
     }
 }

@@ -6,7 +6,7 @@ public enum FabricChoice: Sendable, Hashable {
     ///
     /// RDMA traffic is not encrypted, whatever protects the connections: where the network of the devices is not yours
     /// alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked for a node that uses RDMA, and
-    /// as many for each peer that it reaches over RDMA.
+    /// as many for each peer that it reaches over RDMA. A node uses TCP where that would lock more than a quarter of its memory.
     case auto(Security = .tls())
     /// Memory that the processes of one host share: they need no address and no port.
     case sharedMemory

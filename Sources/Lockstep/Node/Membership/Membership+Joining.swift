@@ -111,7 +111,7 @@ extension Membership {
         guard let security = configuration.fabric.security, let address = configuration.listen else { return nil }
         let rdma: RDMAUse
         do {
-            rdma = try RDMAUse(configuration, own: region)
+            rdma = try RDMAUse(configuration, own: region, logger: logger)
         } catch {
             throw LockstepError(error)
         }

@@ -79,6 +79,11 @@ public actor Membership {
         rendezvous.network?.rdma.device.flatMap { NodeStatus.RDMA($0) }
     }
 
+    /// Returns the size of the RDMA packets to a member; nil if RDMA does not connect the member.
+    package nonisolated func rdmaPacketSize(to member: View.Member) -> VerbsPacketSize? {
+        (inbox.mirror(of: member.incarnation) as? VerbsMemory)?.packetSize
+    }
+
     // MARK: - Clocks
 
     /// Returns the wall clock's time in nanoseconds. Tests replace it.

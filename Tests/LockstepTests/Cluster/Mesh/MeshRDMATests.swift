@@ -6,7 +6,7 @@ import Testing
 @testable import Lockstep
 @testable import LockstepNetwork
 
-/// How two nodes agree on a transport when the device cannot be opened. `VerbsClusterTests` use working devices.
+/// How two nodes agree on a transport when a device or a path has a fault.
 @Suite("The mesh's choice between RDMA and TCP", .timeLimit(.minutes(1)))
 struct MeshRDMATests {
     private let log = LogLines()
@@ -63,6 +63,44 @@ struct MeshRDMATests {
         }
     }
 
+    @Test("The default fabric does not lock more than a quarter of a node's memory")
+    func autoLimitsLockedMemory() throws {
+        let port = try choice("00000000000000000000ffff0a4d0001").port
+        var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
+        configuration.memoryLimitBytes = 8 << 30
+        let large = try RDMAUse(configuration, own: .fresh(), logger: log.logger, ports: { [port] })
+        #expect(large.device == nil)
+        #expect(log.lines.contains { $0.contains("RDMA is not used") })
+        configuration.regionBytes = 16 << 20
+        let small = try RDMAUse(configuration, own: .fresh(), logger: log.logger, ports: { [port] })
+        #expect(small.device != nil)
+    }
+
+    @Test(
+        "Nodes use the packets that the path carries in both directions, or else TCP", .enabled(if: Rig.isHere),
+        .serialized,
+        arguments: [
+            (1, 1500, "packets of 1024 bytes"), (2, 1500, "packets of 1024 bytes"), (2, 200, "256 bytes do not"),
+        ])
+    func smallMTU(host: Int, mtu: Int, reason: String) async throws {
+        let rig = Rig()
+        try rig.run("limit_packets_to \(host) \(mtu)")
+        defer { #expect(throws: Never.self) { try rig.run("lift_limit \(host)") } }
+        var pair: [Member] = []
+        for name in ["rdma1", "rdma2"] {
+            let region = SharedMemoryRegion.fresh()
+            let choice = try RDMAChoice(among: RDMAPort.all(), device: name)
+            let device = RDMADevice(
+                choice, own: region, settings: VerbsSettings(givingUpAfter: rig.failureTimeout), logger: log.logger)
+            pair.append(try await Member(name, in: rig.cluster, region, .preferred(device), log))
+        }
+        pair[0].mesh.connect(to: pair[1].mesh.own)
+        for member in pair {
+            let given = try await member.connection()
+            #expect(given.contains(reason))
+        }
+    }
+
     /// Nodes a and b as if they were on two hosts, with these addresses of their devices.
     private func members(
         _ gids: [String] = Array(repeating: "00000000000000000000ffff0a4d0001", count: 2),
@@ -72,7 +110,7 @@ struct MeshRDMATests {
         var members: [Member] = []
         for (name, gid) in zip(["a", "b"], gids) {
             let region = SharedMemoryRegion.fresh()
-            let device = RDMADevice(try choice(gid), own: region, settings: VerbsSettings())
+            let device = RDMADevice(try choice(gid), own: region, settings: VerbsSettings(), logger: log.logger)
             members.append(try await Member(name, in: cluster, region, use(device, name), log))
         }
         return members
@@ -131,7 +169,8 @@ struct MeshRDMATests {
                     handler: { event in
                         let text: (Bool, String)? =
                             switch event {
-                            case .connected(_, is TCPMemory, let reason): (true, reason)
+                            case .connected(_, is TCPMemory, let reason), .connected(_, is VerbsMemory, let reason):
+                                (true, reason)
                             case .failed(_, .refused(let sentence)): (false, sentence)
                             case .failed(_, .unmappable(let error)): (false, "\(error)")
                             default: nil
@@ -144,7 +183,7 @@ struct MeshRDMATests {
 
         deinit { mesh.close() }
 
-        /// Why TCP connects it.
+        /// Returns the reason for the fabric that connects the node.
         func connection() async throws -> String { try await text(connected: true) }
 
         /// Why nothing does.

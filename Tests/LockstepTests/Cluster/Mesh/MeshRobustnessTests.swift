@@ -18,6 +18,8 @@ private let samples: [MeshMessage] = [
     .post(kind: 500, [1, 2, 3]),
     .hello(cluster: "shop", nodeWithRDMA),
     .rdma([1, 2, 3]),
+    .probeArrived,
+    .fullPacketsLost,
     .noRDMA(sentence: "no route"),
 ]
 

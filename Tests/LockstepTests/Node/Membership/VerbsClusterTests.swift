@@ -96,6 +96,23 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
+    @Test("A cluster whose network begins to drop full packets goes on with smaller packets")
+    func mtuShrinks() async throws {
+        let rig = Rig()
+        let nodes = try await rig.found(rejoin: .automatically)
+        let ledgers = try await hostLedger(on: nodes)
+        for host in 1...3 { try rig.run("limit_packets_to \(host) 1500") }
+        let bytes = [UInt8](repeating: 7, count: 50_000)
+        for ledger in ledgers {
+            // Calls fail while their node reconnects or rejoins.
+            while (try? await ledger.store(bytes)) != bytes.count { try await Task.sleep(for: .milliseconds(10)) }
+        }
+        let membership = nodes[2].membership
+        #expect(Set(membership.view.members.compactMap { membership.rdmaPacketSize(to: $0)?.bytes }) == [1024])
+        for host in 1...3 { try rig.run("lift_limit \(host)") }
+        await leave(nodes)
+    }
+
     @Test("Joining without an RDMA route fails with the reason")
     func whereNothingLeadsToAPeerJoiningFailsWithTheReason() async throws {
         let rig = Rig()
