@@ -58,6 +58,7 @@ extension Finding {
                 .good(
                     "\(name) address \(address.index): \(address.kind.rawValue) \(address.text)\(interface)\(advice)."))
         }
+        if port.linkLayer == .infiniBand { findings.append(partition(choice.partition, of: name)) }
         if let packets = packets(of: choice, root: root) { findings.append(packets) }
         if let node = port.numaNode,
             let distances = KernelFile.line("\(root)sys/devices/system/node/node\(node)/distance")
@@ -65,6 +66,15 @@ extension Finding {
             findings.append(.good("\(name) is at NUMA node \(node), whose distances to all nodes are \(distances)."))
         }
         return findings
+    }
+
+    private static func partition(_ partition: RDMAPartition, of port: String) -> Finding {
+        let fact = "\(port) uses the partition key \(RDMAPartition.text(partition.key)) at index \(partition.index)"
+        return partition.isFullMember
+            ? .good("\(fact).")
+            : .warning(
+                "\(fact), as a limited member. Limited members cannot reach each other.",
+                fix: "Make the ports of all nodes full members of one partition in the subnet manager.")
     }
 
     /// Checks the interface's MTU: RoCE sends packets of up to 4096 bytes if they fit.
