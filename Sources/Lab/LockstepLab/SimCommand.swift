@@ -24,6 +24,7 @@ struct SimCommand: AsyncParsableCommand {
             With --shards an actor is called by key, resized and rebalanced; its calls must be strictly serializable.
             With --collectives a team exchanges large inputs; each result must be right for its contributors, and the same for all.
             With --recovery the nodes find each other through seeds, and any majority must come back by itself.
+            With --lasting a disk, a link or a process stays slow, and the other members must regain their speed.
             With --byzantine four or more parties agree on requests while some of them lie.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
@@ -75,6 +76,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
     var recovery = false
 
+    @Flag(help: "Simulate faults that last: slow disks, lossy links, dead channels and throttled processes.")
+    var lasting = false
+
     @Flag(help: "Simulate Byzantine agreement, with parties that lie.")
     var byzantine = false
 
@@ -98,9 +102,11 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable, shards, collectives, recovery, byzantine].count(where: \.self) <= 1 else {
+        guard [raw, coordination, durable, shards, collectives, recovery, lasting, byzantine].count(where: \.self) <= 1
+        else {
             throw ValidationError(
-                "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery and --byzantine.")
+                "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery, --lasting and --byzantine."
+            )
         }
         guard durable || !drift else { throw ValidationError("--drift needs --durable.") }
         _ = try subject()
@@ -119,6 +125,7 @@ struct SimCommand: AsyncParsableCommand {
         case raw(Rules, ClusterFaults)
         case durable(Rules, ClusterFaults)
         case recovery(Rules, ClusterFaults)
+        case lasting(Rules)
         case coordination(CoordinationFlaw?, ClusterFaults)
         case shards(ShardFlaw?, ClusterFaults)
         case collectives(CollectiveFlaw?, ClusterFaults)
@@ -132,6 +139,12 @@ struct SimCommand: AsyncParsableCommand {
         guard !byzantine else { return .byzantine(try flaw(of: "Byzantine agreement")) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
+        if lasting || !Rules.slowMembers.isSubset(of: rules) {
+            guard faults == nil else {
+                throw ValidationError("The seed chooses the fault that lasts. Leave out --faults.")
+            }
+            return .lasting(rules)
+        }
         if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
         if durable || !Rules.durability.isSubset(of: rules) { return .durable(rules, try clusterFaults() ?? .all) }
         let isOfCluster = !Rules.membership.isSubset(of: rules)
@@ -192,6 +205,9 @@ struct SimCommand: AsyncParsableCommand {
         case .recovery(let rules, let faults):
             let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .lasting(let rules):
+            let result = LastingSimulation(seed: seed, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         case .coordination(let flaw, let faults):
             let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
@@ -225,6 +241,7 @@ struct SimCommand: AsyncParsableCommand {
             case .shards(let flaw, let faults): SimulationCampaign(seeds: range, shardsWith: faults, flaw: flaw)
             case .collectives(let flaw, let faults):
                 SimulationCampaign(seeds: range, collectivesWith: faults, flaw: flaw)
+            case .lasting(let rules): SimulationCampaign(lastingSeeds: range, rules: rules)
             case .byzantine(let flaw): SimulationCampaign(byzantineSeeds: range, flaw: flaw)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
@@ -265,7 +282,7 @@ struct SimCommand: AsyncParsableCommand {
     private func replayCommand(_ seed: UInt64) -> String {
         let flags = [
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
-            "collectives": collectives, "byzantine": byzantine, "drift": drift,
+            "collectives": collectives, "byzantine": byzantine, "drift": drift, "lasting": lasting,
         ]
         let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
         return "lockstep-lab sim --replay \(seed)\(flag)"

@@ -32,7 +32,9 @@ struct ClusterSimulationTests {
     /// Returns the kind of simulation in which the lack of a rule shows soonest.
     private func simulation(testing rule: String, seed: UInt64, rules: Rules) -> ClusterSimulation {
         switch rule {
-        case "promise", "same-ballot": ClusterSimulation(.rivalLeaders(seed: seed), seed: seed, rules: rules)
+        case "promise", "same-ballot":
+            // The arbiter makes rival leaders rare, and the ballots must be safe without it.
+            ClusterSimulation(.rivalLeaders(seed: seed), seed: seed, rules: rules.subtracting(.arbiter))
         case "grant": ClusterSimulation(.staleLease(seed: seed), seed: seed, rules: rules)
         case "place": ClusterSimulation(.reusedMemory(seed: seed), seed: seed, rules: rules)
         case "votes": ClusterSimulation(.readersInAMinority, seed: seed, rules: rules)

@@ -141,7 +141,7 @@ final class CallProgram: Program, @unchecked Sendable {
     func checkDeadlines() throws(Violation) {
         guard !engine.hasEnded, process.runs else { return stoppedUntil = process.now }
         guard let (call, start) = openCalls.min(by: { $0.value < $1.value }) else { return }
-        let end = max(start + ClusterEngine.callTimeout, stoppedUntil) + Self.lateness
+        let end = max(start + process.world.scenario.callTimeout, stoppedUntil) + Self.lateness
         guard process.now > end else { return }
         throw Violation(.progress, "\(process.name) waits for call \(call) of its own since \(start) ns.")
     }

@@ -11,6 +11,8 @@ final class ClusterEngine: @unchecked Sendable {
     let member: SimulatedMember
     private(set) lazy var program: any Program = process.world.workload.makeProgram(on: self)
     private var fabric: ClusterFabric?
+    /// The task in which a learner waits for the end of its quarantine and its probation.
+    private var admission: Task<Void, any Error>?
     private(set) var hasEnded = false
     private(set) var isTurning = false
     /// The value of ``states`` before this turn.
@@ -23,7 +25,7 @@ final class ClusterEngine: @unchecked Sendable {
     /// The time for which the process is stopped in the middle of the next update.
     private var updateInterruption: Int64?
 
-    /// The time limit of a call, by the clock of the simulation.
+    /// The usual time limit of a call, by the clock of the simulation.
     static let callTimeout: Int64 = 20_000
 
     init(_ process: ClusterProcess, _ member: SimulatedMember) { (self.process, self.member) = (process, member) }
@@ -31,9 +33,12 @@ final class ClusterEngine: @unchecked Sendable {
     /// Makes a node that has not begun.
     static func makeMember(_ record: MemberRecord, in world: ClusterWorld) -> SimulatedMember {
         do {
-            return try SimulatedMember(
-                record, at: stamp(world.clock.now), callTimeout: ClusterWorld.stamp(callTimeout),
-                rules: world.rules, sharesMemory: world.sharesMemory, storage: world.disks?.storage(for: record))
+            let member = try SimulatedMember(
+                record, at: stamp(world.clock.now), callTimeout: ClusterWorld.stamp(world.scenario.callTimeout),
+                rules: world.rules, sharesMemory: world.sharesMemory, storage: world.disks?.storage(for: record),
+                lagLimits: world.scenario.lagLimits ?? LagLimits())
+            member.hasRejoined = { [unowned world] in world.processes[$0]?.formerIncarnation != nil }
+            return member
         } catch {
             preconditionFailure("a simulation needs a little memory that can be shared: \(error)")
         }
@@ -53,6 +58,28 @@ final class ClusterEngine: @unchecked Sendable {
     }
 
     // MARK: - Views
+
+    /// True if this incarnation has been a member.
+    var hasBegun: Bool { fabric != nil }
+
+    /// Asks the members for admission until they give it, as a node's candidacy does.
+    func awaitAdmission() {
+        enter()
+        admission = Task { @Sendable [self] in
+            let name = SimulatedMember.name(of: process.record.peer)
+            var last = Probation.Standing.unknown
+            while last != .admitted {
+                try Task.checkCancellation()
+                let members = process.view?.members ?? []
+                let reached = members.filter { process.world.channel(process, with: $0) != nil }
+                let standing = try await member.probation.standing(
+                    of: name, after: process.formerIncarnation, among: reached.map(\.incarnation))
+                if standing != last { process.note("has the standing \(standing)") }
+                last = standing
+            }
+            process.tell(.admitted)
+        }
+    }
 
     /// Begins the first view of the cluster, or the one that takes this node in.
     func begin(_ view: MembershipView, hasCatalogue: Bool) {
@@ -134,6 +161,7 @@ final class ClusterEngine: @unchecked Sendable {
     /// Ends the program, whose tasks hold all of the simulation, and breaks reference cycles.
     func dissolve() {
         enter()
+        admission?.cancel()
         program.dissolve()
         member.dissolve()
         fabric = nil
@@ -144,7 +172,8 @@ final class ClusterEngine: @unchecked Sendable {
     /// Runs the node's threads for one turn; false if all of them are idle.
     @discardableResult
     func turn() -> Bool {
-        guard let fabric, !hasEnded else { return false }
+        guard !hasEnded else { return false }
+        guard let fabric else { return turnAsLearner() }
         enter()
         statesBefore = states
         isTurning = true
@@ -162,6 +191,15 @@ final class ClusterEngine: @unchecked Sendable {
         for _ in 0..<process.world.random.pick(1...4) where !hasEnded { _ = member.process.runNext() }
         follow()
         return !fabric.isParked || member.isWorkLeft || member.process.isWorkLeft
+    }
+
+    private func turnAsLearner() -> Bool {
+        guard admission != nil else { return false }
+        enter()
+        member.process.wakeSleepers()
+        while member.process.runNext() {}
+        follow()
+        return false
     }
 
     private func noteStates() {

@@ -29,7 +29,7 @@ final class ClusterFabric: Fabric {
     func sharesMemory(with peer: Peer) -> Bool { process.world.sharesMemory }
 
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
-        process.push(range, over: process.dataChannels(to: peers))
+        process.push(range, over: process.dataChannels(to: peers), isData: true)
     }
 
     func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {

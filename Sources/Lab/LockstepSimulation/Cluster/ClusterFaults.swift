@@ -29,12 +29,14 @@ package struct ClusterFaults: OptionSet, Hashable, Sendable {
 
     /// Nodes get no processor for a while, and the peers that reach them know it.
     package static let starve = ClusterFaults(rawValue: 1 << 11)
+    /// Members complain of a member without a reason, so that it may be demoted at any moment.
+    package static let complaint = ClusterFaults(rawValue: 1 << 12)
 
     /// The faults by their command-line names.
     package static let named: [(name: String, fault: ClusterFaults)] = [
         ("crash", .crash), ("restart", .restart), ("pause", .pause), ("partition", .partition),
         ("one-way", .oneWay), ("delay", .delay), ("slow", .slow), ("tear", .tear), ("join", .join),
-        ("leave", .leave), ("reset", .reset), ("starve", .starve),
+        ("leave", .leave), ("reset", .reset), ("starve", .starve), ("complaint", .complaint),
     ]
 
     package static let all = named.reduce(into: ClusterFaults()) { $0.insert($1.fault) }

@@ -9,6 +9,10 @@ final class ClusterChannel {
     /// The time at which a direction was cut, and the items held back since.
     private(set) var cutSince: Int64?
     private var held: [[Item]] = [[], []]
+    /// The data of groups that a lasting fault holds back while heartbeats pass, and the time since which it does.
+    private var stuckData: [[Item]] = [[], []]
+    private var stuckSince: Int64?
+    private let openedAt: Int64
     private var lastArrivals: [Int64] = [0, 0]
     private var lastMessages: [Int64] = [0, 0]
     private let world: ClusterWorld
@@ -22,17 +26,37 @@ final class ClusterChannel {
     init(_ one: ClusterProcess, _ other: ClusterProcess, world: ClusterWorld) {
         ends = [one, other]
         self.world = world
+        openedAt = world.clock.now
     }
 
-    func post(_ snapshot: Snapshot, from sender: ClusterProcess) { post(.push(snapshot), from: sender) }
+    func post(_ snapshot: Snapshot, from sender: ClusterProcess, isData: Bool) {
+        if isData { postData(.push(snapshot), from: sender) } else { post(.push(snapshot), from: sender) }
+    }
 
     /// Rings a doorbell at the other end, behind everything that was posted before.
     func ring(_ doorbell: Int, waking wakes: Bool, from sender: ClusterProcess) {
-        post(.doorbell(doorbell, wakes: wakes), from: sender)
+        postData(.doorbell(doorbell, wakes: wakes), from: sender)
     }
 
     /// Posts a message. Messages arrive in order, independently of pushes.
     func post(_ message: SimulatedMember.Message, from sender: ClusterProcess) { post(.message(message), from: sender) }
+
+    private func postData(_ item: Item, from sender: ClusterProcess) {
+        let direction = sender === ends[0] ? 0 : 1
+        guard isOpen, !stuckData[direction].isEmpty || blocksData(direction) else { return post(item, from: sender) }
+        stuckData[direction].append(item)
+        if stuckSince == nil { stuckSince = world.clock.now }
+    }
+
+    private func blocksData(_ direction: Int) -> Bool {
+        world.impairment?.blocksData(from: ends[direction].index, to: ends[1 - direction].index, openedAt: openedAt)
+            == true
+    }
+
+    /// Returns the time that the retransmissions of some bytes take.
+    private func lossDelay(ofBytes count: Int) -> Int64 {
+        world.impairment?.lossDelay(ofBytes: count, between: ends[0].index, ends[1].index) ?? 0
+    }
 
     private func post(_ item: Item, from sender: ClusterProcess) {
         guard isOpen else { return }
@@ -51,8 +75,10 @@ final class ClusterChannel {
 
     private func send(_ message: SimulatedMember.Message, _ direction: Int) {
         let (sender, receiver) = (ends[direction], ends[1 - direction])
-        let delay = world.random.pick(10...(world.random.oneIn(20) ? 6_000 : 200))
-        lastMessages[direction] = max(lastMessages[direction], world.clock.now + Int64(delay))
+        if world.impairment?.dropsMessage(ofBytes: message.size, from: sender.index) == true { return }
+        let usual = world.random.pick(10...(world.random.oneIn(20) ? world.scenario.lateMessageDelay : 200))
+        let delay = Int64(usual) + lossDelay(ofBytes: message.size)
+        lastMessages[direction] = max(lastMessages[direction], world.clock.now + delay)
         world.clock.schedule(at: lastMessages[direction]) { [self] in
             if isOpen, receiver.isAlive { receiver.tell(.message(message, from: sender)) }
         }
@@ -79,6 +105,7 @@ final class ClusterChannel {
         // Even the slowest push is there soon after the faults have ended.
         let latest = max(now, world.scenario.healTime) + Int64(world.scenario.settings.heartbeatInterval)
         var time = max(min(now + delays.draw(from: sender.index, world.random), latest), lastArrivals[direction])
+        time = max(time, now + lossDelay(ofBytes: 1))
         for masks in delays.tear(snapshot, world.random) {
             world.clock.schedule(at: time) { [self] in
                 if isOpen { receiver.arrive(snapshot, masks, from: sender) }
@@ -95,6 +122,7 @@ final class ClusterChannel {
 
     /// Releases held items once a cut has healed; breaks the channel if a cut lasts too long.
     func check() {
+        checkStuckData()
         guard isOpen else { return }
         for direction in 0...1 where !held[direction].isEmpty && !isCut(direction) {
             for item in held[direction] { send(item, direction) }
@@ -104,6 +132,20 @@ final class ClusterChannel {
         let since = cutSince ?? world.clock.now
         cutSince = since
         if world.clock.now - since >= world.scenario.breakAfter { close() }
+    }
+
+    /// Releases stuck data after its fault. Until then the time limit of a connection may end the channel, and another opens.
+    private func checkStuckData() {
+        guard isOpen, let since = stuckSince else { return }
+        if blocksData(0) || blocksData(1) {
+            if world.clock.now - since >= world.scenario.breakAfter { close() }
+            return
+        }
+        for direction in 0...1 {
+            for item in stuckData[direction] { post(item, from: ends[direction]) }
+        }
+        stuckData = [[], []]
+        stuckSince = nil
     }
 
     /// Breaks the channel; data in flight is lost.

@@ -40,6 +40,7 @@ extension ClusterProcess {
         let view = installation.view
         note("installs view \(view.number) of \(view.names), trims \(installation.decision.trims.map(\.position))")
         try history.note(installation, by: name)
+        try world.checkInstallation?(installation)
         for member in view.members { world.process(member).engine.noteHoldings(in: view.number) }
         isFormed = false
         engine.install(installation)

@@ -34,6 +34,10 @@ final class ClusterProcess {
     private var cutOff: Int64?
     /// True if the others on its host know at once when it dies.
     private(set) var diesKnown = false
+    /// The last incarnation in which this node was a member; nil if the node has been restarted since.
+    var formerIncarnation: UInt64?
+    /// True if this incarnation has ended, and the node joins again without a restart.
+    var isExcluded = false
     var isFormed = false
     var serves = true
     /// The time at which the process last regained a majority.
@@ -50,6 +54,9 @@ final class ClusterProcess {
         case installed(view: UInt64)
         case restored(group: Int, view: UInt64)
         case changeWanted(view: UInt64)
+        case complaint(of: Peer)
+        /// The members no longer keep this learner out.
+        case admitted
         case message(SimulatedMember.Message, from: ClusterProcess)
     }
 
@@ -69,6 +76,12 @@ final class ClusterProcess {
 
     var view: MembershipView? { machine?.view }
 
+    /// The ``formerIncarnation`` of the node's next incarnation.
+    var incarnationToRejoinAfter: UInt64? {
+        guard isExcluded else { return nil }
+        return engine.hasBegun ? record.incarnation : formerIncarnation
+    }
+
     /// The views of the process's cluster.
     var history: ClusterHistory {
         get { world.histories[cluster] ?? ClusterHistory() }
@@ -85,6 +98,8 @@ final class ClusterProcess {
             rules: world.rules, now: now)
         if machine?.role == .member {
             engine.begin(view, hasCatalogue: true)
+        } else if world.scenario.lagLimits != nil {
+            engine.awaitAdmission()
         } else {
             machine?.noteReady()
         }
@@ -195,11 +210,11 @@ final class ClusterProcess {
         mirror(of: other).copy(other.published)
     }
 
-    func push(_ range: Range<Int>, over channels: [ClusterChannel]) {
+    func push(_ range: Range<Int>, over channels: [ClusterChannel], isData: Bool = false) {
         let snapshot = Snapshot(range, of: memory)
         if !world.sharesMemory { snapshot.apply(to: published) }
         for channel in channels where isAlive {
-            channel.post(snapshot, from: self)
+            channel.post(snapshot, from: self, isData: isData)
             if let left = pushesLeft {
                 pushesLeft = left - 1
                 if left <= 1 { fail() }
@@ -243,6 +258,7 @@ final class ClusterProcess {
         for event in inbox { notice(event) }
         inbox = []
         noteStarved()
+        reportLags()
         machine?.hostTime = UInt64(ClusterWorld.stamp(now))
         let effects = machine?.step(now: now) ?? []
         if let end = machine?.leaseEnd { engine.noteLease(until: end) }
@@ -251,6 +267,12 @@ final class ClusterProcess {
         guard isAlive, let deadline = machine?.deadline else { return }
         if !effects.isEmpty { wake() }
         if deadline < .max { schedule(at: max(deadline + stoodStill, world.clock.now + 1)) }
+    }
+
+    private func reportLags() {
+        guard world.scenario.lagLimits != nil else { return }
+        engine.enter()
+        machine?.takeLags(from: member.pollers)
     }
 
     private func notice(_ event: Inbox) {
@@ -278,6 +300,11 @@ final class ClusterProcess {
         case .installed(let view):
             note("has installed view \(view)")
             machine?.noteInstalled(view)
+        case .complaint(let peer):
+            let accused = PeerSet([peer])
+            machine?.note(Complaints(observed: accused, slow: accused, demotable: accused))
+        case .admitted:
+            if machine?.role == .learner { machine?.noteReady() }
         case .changeWanted(let view): machine?.noteChangeWanted(in: view)
         case .message(let message, let other): engine.take(message, from: other)
         }
@@ -318,4 +345,9 @@ final class ClusterProcess {
     func note(_ text: @autoclosure () -> String) {
         world.trace.note(index, at: world.clock.now, "#\(record.incarnation) \(text())")
     }
+}
+
+extension MembershipMachine {
+    /// An optional machine can be changed only through its methods.
+    fileprivate mutating func takeLags(from pollers: Pollers) { pollers.reportLags(to: &self) }
 }

@@ -18,6 +18,8 @@ package struct ClusterScenario: Sendable {
         /// A node gets no processor time, and the nodes that reach it know that.
         case starve(node: Int, duration: Int64)
         case leave(node: Int)
+        /// A node calls another node slow, in its present view.
+        case complain(node: Int, of: Int)
         /// The channel between two nodes breaks; another opens at once.
         case reset(node: Int, other: Int)
         /// Nothing gets from the first nodes to the second.
@@ -65,6 +67,17 @@ package struct ClusterScenario: Sendable {
     package var readers: Set<Int> = []
     /// The incarnation of the first process: above those of all former clusters with the same disks.
     var firstIncarnation: UInt64 = 1
+    /// False if leaders do not wait for the end of a dispute. They then compete more often, which tests the ballots.
+    var hasArbiter = true
+    /// The limits by which nodes judge each other's speed; nil if they publish no measured complaints, and join without a probation.
+    var lagLimits: LagLimits?
+    /// The time limits of a call and of a write to a disk.
+    var callTimeout = ClusterEngine.callTimeout
+    var diskTimeout: Int64 = 8_000
+    /// The longest usual times of an access to a disk. Each process draws one of them.
+    var diskLatencies = [20, 100, 400]
+    /// The longest time of the few messages that are late.
+    var lateMessageDelay = 6_000
 
     /// Creates a calm cluster in which every member holds the single shard, and only `events` happen.
     package init(founders: Int, nodes: Int? = nil, events: [Timed]) {
@@ -106,6 +119,7 @@ extension ClusterScenario.Event: CustomStringConvertible {
         case .pause(let node, let duration): "node \(node) is paused for \(duration) ns"
         case .pauseInUpdate(let node, let duration): "node \(node) will be paused in an update for \(duration) ns"
         case .starve(let node, let duration): "node \(node) gets no processor for \(duration) ns"
+        case .complain(let node, let other): "node \(node) complains of node \(other)"
         case .leave(let node): "node \(node) is asked to leave"
         case .reset(let node, let other): "the channel between nodes \(node) and \(other) is reset"
         case .cut(let from, let to, let duration): "links from \(from) to \(to) are cut for \(duration) ns"

@@ -40,6 +40,8 @@ extension ClusterScenario {
             scenario.drawBadUpdates(&other)
         }
         scenario.mixesBuilds = faults.contains(.restart) && other.oneIn(5)
+        scenario.hasArbiter = other.oneIn(2)
+        if faults.contains(.complaint), other.oneIn(3) { scenario.drawComplaints(&other) }
         return scenario
     }
 
@@ -68,6 +70,9 @@ extension ClusterScenario {
             }
         }
         if scenario.isCoherent { scenario.events.removeAll(where: \.event.isCut) }
+        // A copy of the generator, so that no other draw depends on the complaints.
+        var other = random
+        if faults.contains(.complaint), other.oneIn(4) { scenario.drawComplaints(&other) }
         scenario.events = scenario.events.map { Timed(start + $0.time, $0.event) }
         scenario.healTime += start
         return scenario
@@ -98,6 +103,19 @@ extension ClusterScenario {
             for _ in 0..<random.pick(0...4) {
                 let (node, count) = (random.pick(0...founderCount - 1), random.pick([1, 3]))
                 events.append(Timed(time + Int64(random.pick(0...100)), .updates(node: node, shard: 0, count: count)))
+            }
+        }
+    }
+
+    /// Draws complaints of most nodes about one node, while updates are in flight. Node 0 is the first leader and canary.
+    private mutating func drawComplaints(_ random: inout SeededRandom) {
+        for _ in 0..<random.pick(1...3) {
+            let accused = random.oneIn(2) ? 0 : random.pick(0...nodeCount - 1)
+            let start = add(.updates(node: accused, shard: 0, count: 3), &random)
+            for node in 0..<nodeCount where !random.oneIn(5) {
+                let time = min(start + Int64(random.pick(0...300)), healTime - 1)
+                events.append(Timed(time, .complain(node: node, of: accused)))
+                events.append(Timed(time, .updates(node: node, shard: 0, count: 1)))
             }
         }
     }
@@ -153,7 +171,7 @@ extension ClusterScenario {
     private mutating func drawFaults(_ faults: ClusterFaults, _ random: inout SeededRandom) {
         for node in founderCount..<nodeCount { add(.start(node: node), &random) }
         // The fewer kinds of faults there are, the more often each kind occurs.
-        let kinds = ClusterFaults.named.map(\.fault).filter(faults.contains)
+        let kinds = ClusterFaults.named.map(\.fault).filter(faults.subtracting(.complaint).contains)
         for _ in 0..<random.pick([0, 1, 1, 2, 3, 5]) where !kinds.isEmpty {
             drawFault(random.pick(kinds), faults, &random)
         }

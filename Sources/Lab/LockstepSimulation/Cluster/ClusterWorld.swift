@@ -22,6 +22,10 @@ final class ClusterWorld {
     var seeds: ClusterSeeds?
     /// The time before which no link and no node is slow.
     var calmUntil: Int64 = 0
+    /// The fault that lasts at present, if any.
+    var impairment: Impairment?
+    /// Checks each view change, at each member that installs it.
+    var checkInstallation: ((Installation) throws -> Void)?
     /// The nodes that never start again.
     var staysDown: Set<Int> = []
     /// The views of each cluster.
@@ -46,7 +50,7 @@ final class ClusterWorld {
     ) {
         makeWorkload = workload
         self.scenario = scenario
-        self.rules = rules
+        self.rules = scenario.hasArbiter ? rules : rules.subtracting(.arbiter)
         self.random = random
         self.trace = trace
         nodes = Array(repeating: nil, count: scenario.nodeCount)
@@ -113,6 +117,7 @@ final class ClusterWorld {
         let process = ClusterProcess(
             index: index, incarnation: scenario.firstIncarnation + UInt64(processes.count), world: self)
         if seeds != nil { process.cluster = nil }
+        process.formerIncarnation = nodes[index]?.incarnationToRejoinAfter
         nodes[index] = process
         processes[process.record.incarnation] = process
         return process
@@ -148,6 +153,7 @@ final class ClusterWorld {
     func noteExclusion(of process: ClusterProcess) {
         process.stop()
         guard process.machine?.role != .out(.left) else { return }
+        process.isExcluded = true
         let index = process.index
         clock.schedule(after: random.pick(10...2_000)) { [unowned self] in
             startIfDown(index)
@@ -171,7 +177,9 @@ final class ClusterWorld {
 
     func pace(of index: Int) -> Int { isCalm ? 5 : scenario.paces[index] }
 
-    func isCut(from: Int, to: Int) -> Bool { clock.now < cuts[from][to] }
+    func isCut(from: Int, to: Int) -> Bool {
+        clock.now < cuts[from][to] || impairment?.cuts(from, to) == true
+    }
 
     func canTalk(_ one: ClusterProcess, _ other: ClusterProcess) -> Bool {
         one.isAlive && other.isAlive && !isCut(from: one.index, to: other.index)
@@ -234,6 +242,7 @@ final class ClusterWorld {
         case .pause(let node, let duration): pause(node, for: min(duration, scenario.healTime - clock.now))
         case .pauseInUpdate(let node, let duration): nodes[node]?.engine.interruptUpdate(for: duration)
         case .starve(let node, let duration): nodes[node]?.starve(until: min(clock.now + duration, scenario.healTime))
+        case .complain(let node, let other): nodes[node]?.tell(.complaint(of: Peer(other)))
         case .leave(let node): nodes[node]?.engine.leave()
         case .reset(let node, let other): reset(node, other)
         case .updates(let node, let shard, let count): nodes[node]?.engine.program.call(shard, count: count)

@@ -54,7 +54,7 @@ final class ClusterDisks: @unchecked Sendable {
         let (user, directory) = (User(), directories[record.peer.index])
         check(directory, of: record)
         users[record.incarnation] = user
-        user.latency = world.random.draw { $0.pick([20, 100, 400]) }
+        user.latency = world.random.draw { $0.pick(world.scenario.diskLatencies) }
         if hasFaults, world.random.oneIn(4) { user.accessesUntilFault = world.random.pick(1...300) }
         user.process.willAccess = { [unowned self] isSync in
             // The directory is opened before the process is known.
@@ -63,7 +63,8 @@ final class ClusterDisks: @unchecked Sendable {
         return SimulatedStorage(
             SimulatedDisk(directory, siblings: setup.isOneHost ? directories : [], in: user.process),
             among: setup.nodeCount, segmentBytes: setup.segmentBytes,
-            failureTimeout: .nanoseconds(ClusterWorld.stamp(world.scenario.settings.timeout))
+            failureTimeout: .nanoseconds(ClusterWorld.stamp(world.scenario.settings.timeout)),
+            diskTimeout: .nanoseconds(ClusterWorld.stamp(world.scenario.diskTimeout))
         ) { [unowned self, process = user.process] text in
             if process.isAlive { world.processes[record.incarnation]?.note(text) }
         }
@@ -105,6 +106,9 @@ final class ClusterDisks: @unchecked Sendable {
     // MARK: - On a simulated thread
 
     private func access(by process: ClusterProcess, _ user: User, isSync: Bool) {
+        if isSync, let delay = world.impairment?.syncDelay(at: process.index) {
+            wait(until: world.clock.now + delay, process, user)
+        }
         if isSync || world.random.oneIn(8) {
             wait(until: world.clock.now + Int64(world.random.pick(1...user.latency)), process, user)
         }

@@ -29,6 +29,16 @@ struct DurableSetup: CustomStringConvertible {
         }
     }
 
+    /// Creates the setup of hosts that all have a replica.
+    init(hostCount: Int) {
+        nodeCount = hostCount
+        replicas = nil
+        isOneHost = false
+        segmentBytes = 16384
+        drifts = false
+        options.snapshots.logBytes = 50_000
+    }
+
     /// The least number of nodes that is a majority.
     var majority: Int { nodeCount / 2 + 1 }
 

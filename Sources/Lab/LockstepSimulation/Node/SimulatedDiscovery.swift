@@ -36,7 +36,7 @@ package struct SimulatedDiscovery {
 
     private static func node(_ record: MemberRecord) -> MeshNode {
         MeshNode(
-            name: "\(record.peer.index)", incarnation: record.incarnation, process: 0,
+            name: SimulatedMember.name(of: record.peer), incarnation: record.incarnation, process: 0,
             regionSize: SimulatedMember.regionSize, traits: NodeTraits(record.votes ? .member : .reader, NodeLabels()),
             address: SimulatedMember.address(of: record.peer))
     }

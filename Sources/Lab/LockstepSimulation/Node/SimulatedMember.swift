@@ -22,6 +22,9 @@ package final class SimulatedMember: @unchecked Sendable {
     private let port: Port
     private let exchange: StateExchange
     private let calls: MemberCalls
+    let probation: Probation
+    /// Returns true if an incarnation has followed an excluded incarnation of the same process.
+    var hasRejoined: (UInt64) -> Bool = { _ in false }
     private let rules: Rules
     /// The host of all nodes, if they share their memory.
     private let host: HostIdentity
@@ -62,7 +65,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// - Throws: If this process has no memory for it, or the directory cannot be opened.
     package init(
         _ me: MemberRecord, at time: Int64, callTimeout: Int64, rules: Rules, sharesMemory: Bool,
-        storage: SimulatedStorage? = nil
+        storage: SimulatedStorage? = nil, lagLimits: LagLimits = LagLimits()
     ) throws {
         host = sharesMemory ? HostIdentity(value: 1) : .unshared
         process = SimulatedProcess(seed: me.incarnation)
@@ -79,7 +82,7 @@ package final class SimulatedMember: @unchecked Sendable {
         pollers = Pollers(
             region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules),
             bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16),
-            patience: ViewPatience(callTimeout: .nanoseconds(callTimeout)))
+            patience: ViewPatience(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits)
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first,
@@ -94,6 +97,7 @@ package final class SimulatedMember: @unchecked Sendable {
             port.isConnected(with: $0) ? false : nil
         }
         calls = MemberCalls(pollers: pollers)
+        probation = Probation(pollers: pollers, mesh: port)
         calls.begin(over: port)
         pollers.bulk?.begin(over: port)
         pollers.log?.onFailure { error in
@@ -105,6 +109,9 @@ package final class SimulatedMember: @unchecked Sendable {
             pollers: pollers, region: region, catalogueQueue: catalogueQueue, calls: calls, view: { present.view },
             configuration: configuration, logger: Self.logger)
     }
+
+    /// Returns the name of a node, which all its incarnations share.
+    static func name(of peer: Peer) -> String { "\(peer.index)" }
 
     /// The node's own memory.
     package var memory: Region { region.region }
@@ -177,6 +184,8 @@ package final class SimulatedMember: @unchecked Sendable {
         fileprivate let kind: UInt16
         fileprivate let bytes: [UInt8]
         fileprivate let descriptor: Descriptor?
+
+        var size: Int { bytes.count }
     }
 
     /// Takes the requests since the last call.
@@ -187,6 +196,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// Handles a message from another node.
     package func take(_ message: Message, from node: UInt64) {
+        if message.kind == ProbationMessage.kind { return probation.take(message.bytes, from: node) }
         if message.kind == BufferMessage.kind {
             return pollers.bulk?.take(message.bytes, from: node, message.descriptor) ?? ()
         }
@@ -212,7 +222,7 @@ package final class SimulatedMember: @unchecked Sendable {
     ///
     /// - Parameter hasCatalogue: False if the node came later than other members, which have to give it the groups.
     package func begin(_ view: MembershipView, on fabric: any Fabric, hasCatalogue: Bool) {
-        let view = View(simulated: view, me: me, on: host)
+        let view = View(simulated: view, me: me, on: host, hasRejoined: hasRejoined)
         present.view = view
         keep(only: view)
         let catalogue = Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: Self.logger)
@@ -239,7 +249,7 @@ package final class SimulatedMember: @unchecked Sendable {
         _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ hasCatalogue: Bool) -> Void
     ) {
-        let view = View(simulated: installation.view, me: me, on: host, after: installation)
+        let view = View(simulated: installation.view, me: me, on: host, after: installation, hasRejoined: hasRejoined)
         keep(only: view)
         pollers.install(view, installation, connect: connect) {
             [present, orders = clients?.loop.sockets.orders] isWhole in
@@ -399,14 +409,17 @@ extension SimulatedMember: GroupHost {
 extension View {
     /// The view of simulated nodes, which have not introduced themselves.
     init(
-        simulated view: MembershipView, me: MemberRecord, on host: HostIdentity, after installation: Installation? = nil
+        simulated view: MembershipView, me: MemberRecord, on host: HostIdentity,
+        after installation: Installation? = nil,
+        hasRejoined: @escaping (UInt64) -> Bool = { _ in false }
     ) {
         func members(_ records: [MemberRecord], of view: MembershipView) -> [Member] {
             records.map { record in
                 var traits = NodeTraits(record.votes ? .member : .reader, NodeLabels())
                 traits.host = host
+                traits.hasRejoined = hasRejoined(record.incarnation)
                 return Member(
-                    name: "\(record.peer.index)#\(record.incarnation)", rank: view.rank(of: record) ?? 0,
+                    name: SimulatedMember.name(of: record.peer), rank: view.rank(of: record) ?? 0,
                     incarnation: record.incarnation, processID: 0,
                     traits: traits,
                     regionSize: SimulatedMember.regionSize, peer: record.peer,

@@ -13,12 +13,13 @@ package struct SimulatedStorage: Sendable {
 
     /// Creates the storage on a disk, which must be unlocked and answer at once until the node is created.
     package init(
-        _ disk: any Disk, among nodeCount: Int, segmentBytes: Int, failureTimeout: Duration,
+        _ disk: any Disk, among nodeCount: Int, segmentBytes: Int, failureTimeout: Duration, diskTimeout: Duration,
         note: @escaping @Sendable (String) -> Void
     ) {
         (self.disk, self.segmentBytes, self.note) = (disk, segmentBytes, note)
         configuration.expecting = nodeCount
-        (configuration.failureTimeout, configuration.diskTimeout) = (failureTimeout, failureTimeout * 2)
+        configuration.failureTimeout = failureTimeout
+        configuration.diskTimeout = diskTimeout
     }
 
     /// Opens the log in a process that has no other tasks yet.
