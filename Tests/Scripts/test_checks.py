@@ -34,7 +34,7 @@ def test_a_check_fails_without_micromamba(scripts, name):
     assert "micromamba is missing" in run.stderr
 
 
-@pytest.mark.parametrize("name", ["everything", "files", "fuzz", "namespaces"])
+@pytest.mark.parametrize("name", ["everything", "files", "fuzz", "namespaces", "slow"])
 def test_a_check_fails_without_its_tools(scripts, name):
     assert f"These checks have failed: {name}" in check(scripts, name).stderr
 

@@ -1,0 +1,279 @@
+"""Runs each scenario on a new cluster. The scenarios check outcomes and counts; `Benchmarks/slow-member` measures the times."""
+
+import argparse
+import contextlib
+import multiprocessing
+import os
+import shutil
+import sys
+import time
+import traceback
+
+import lasting_faults as faults
+from cluster import StoreCluster
+from harness import until
+from isolation import isolate
+from load import REGAINED_SHARE, PacedWriters, repeating
+
+SCENARIOS = {}
+
+
+def scenario(function):
+    """Registers a function that takes a cluster and its nodes in rank order."""
+    SCENARIOS[function.__name__] = function
+    return function
+
+
+def wait_until_left_out(cluster, node):
+    until(lambda: all(set(cluster.members(other)) == set(node.others) for other in node.others), f"{node} is left out", 30, interval=0.25)
+
+
+def staying_ready(cluster, nodes):
+    """Probes the nodes for a `with` block, as a load balancer does. At least one node must be ready at each probe."""
+
+    def probe():
+        assert any(map(cluster.is_ready, nodes)), f"None of {nodes} was ready: {[cluster.readiness(node) for node in nodes]}"
+
+    return repeating(probe, pause=0.25)
+
+
+@contextlib.contextmanager
+def outrunning(fault, node):
+    """Enters its block once the other nodes have regained their speed under a fault. Their clients must get no error."""
+    with PacedWriters(node.others) as writers:
+        healthy_rate = writers.measure_rate()
+        with fault(node):
+            writers.wait_for_speed(healthy_rate)
+            yield
+        assert not writers.errors, f"Clients of healthy nodes got errors: {set(writers.errors)}"
+
+
+def is_refused(call):
+    """Returns whether a call fails. A call that is only left without an answer is not refused."""
+    try:
+        call()
+    except TimeoutError:
+        return False
+    except ConnectionError:
+        return True
+    return False
+
+
+def check_demotion(cluster, fault, node):
+    idle_client = cluster.connect(node, timeout=30)
+    with outrunning(fault, node):
+        departures = cluster.departures(node.others[0])
+        assert departures == [(node.name, "slow")], f"Only {node} should be demoted, but the departures are {departures}."
+        until(lambda: not cluster.is_ready(node), f"{node} is not ready", 30)
+        assert is_refused(idle_client.read), f"{node} has not closed the connection of its client."
+        assert is_refused(lambda: cluster.connect(node, timeout=10).put("key", b"1")), f"{node} does not refuse a new client."
+    cluster.wait_until_serving(cluster.nodes)
+
+
+@scenario
+def slow_follower_is_demoted(cluster, leader, second, third):
+    check_demotion(cluster, faults.slow_disk, third)
+
+
+@scenario
+def slow_leader_is_demoted(cluster, leader, second, third):
+    check_demotion(cluster, faults.slow_disk, leader)
+
+
+@scenario
+def frozen_disk_is_demoted(cluster, leader, second, third):
+    check_demotion(cluster, faults.frozen_disk, third)
+
+
+@scenario
+def dropped_large_packets_stop_only_their_node(cluster, leader, second, third):
+    with outrunning(faults.large_packets_dropped, third):
+        until(lambda: not cluster.is_ready(third), f"{third} is not ready", 30)
+    cluster.wait_until_serving(cluster.nodes)
+
+
+@scenario
+def dead_channel_does_not_stop_the_cluster(cluster, leader, second, third):
+    with PacedWriters(third.others) as writers:
+        healthy_rate = writers.measure_rate()
+        # Either end of the connection may be excluded, and returns with new connections.
+        with faults.dead_channel(third):
+            writers.wait_for_speed(healthy_rate)
+            cluster.wait_until_serving(cluster.nodes)
+
+
+@scenario
+def lossy_leader_expels_no_healthy_member(cluster, leader, second, third):
+    def check_members():
+        for observer in leader.others:
+            assert set(leader.others) <= set(cluster.members(observer)), f"A healthy member was excluded, as {observer} reports."
+            departures = cluster.departures(observer)
+            assert all(name == leader.name for name, _ in departures), f"{leader} loses packets, but the departures are {departures}."
+
+    with repeating(check_members, pause=0.25), outrunning(faults.lossy_link, leader):
+        time.sleep(20)
+
+
+@scenario
+def flapping_node_is_kept_out(cluster, leader, second, third):
+    with staying_ready(cluster, third.others), outrunning(faults.flapping_link, third):
+        first_view = cluster.view(leader)
+        time.sleep(15)
+        changes = cluster.view(leader) - first_view
+        assert changes <= 10, f"The flapping node has caused {changes} more view changes."
+
+
+def check_slow_joiner(cluster, fault, joiner):
+    observer = joiner.others[0]
+
+    def check_is_learner():
+        assert joiner not in cluster.members(observer), f"{joiner} has become a member while it is slow."
+        assert not cluster.is_ready(joiner), f"{joiner} is ready while it is slow."
+
+    joiner.kill()
+    shutil.rmtree(joiner.data)
+    value = os.urandom(100_000)
+    client = cluster.connect(observer)
+    for number in range(300):
+        client.put(f"key-{number}", value)
+    with PacedWriters(joiner.others, value_bytes=100) as writers, staying_ready(cluster, joiner.others):
+        healthy_rate = writers.measure_rate()
+        with fault(joiner), repeating(check_is_learner, pause=0.5):
+            joiner.start()
+            # This outlasts the default `joinTimeout`, which must not end a learner that is kept out.
+            rate = writers.measure_rate(35)
+        assert rate >= REGAINED_SHARE * healthy_rate, f"The writes a second have fallen from {healthy_rate:.0f} to {rate:.0f}."
+        cluster.wait_until_serving([joiner], seconds=60)
+    assert cluster.connect(joiner)("GET", "key-299") == value, f"{joiner} lacks the data."
+
+
+@scenario
+def joiner_with_a_slow_disk_stays_a_learner(cluster, leader, second, third):
+    check_slow_joiner(cluster, lambda node: faults.slow_disk(node, milliseconds=500), third)
+
+
+@scenario
+def joiner_with_a_narrow_link_stays_a_learner(cluster, leader, second, third):
+    check_slow_joiner(cluster, faults.narrow_link, third)
+
+
+@contextlib.contextmanager
+def all_disks_slow(cluster, milliseconds):
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(faults.slow_disk(node, milliseconds))
+        yield
+
+
+@scenario
+def return_after_a_short_cut_is_cheap(cluster, leader, second, third):
+    with all_disks_slow(cluster, milliseconds=20):
+        # The syncs of the start must not count.
+        time.sleep(2)
+        first_view = cluster.view(leader)
+        first_sync = third.sync_count
+        with faults.cut_link(third):
+            cluster.connect(leader).put("key", b"missed")
+        cluster.wait_until_serving([third])
+        assert cluster.connect(third)("GET", "key") == b"missed", f"{third} lacks the write that it has missed."
+        changes = cluster.view(leader) - first_view
+        syncs = third.sync_count - first_sync
+        assert changes <= 4 and syncs <= 30, f"The exclusion and the return took {changes} view changes and {syncs} syncs."
+
+
+@scenario
+def exclusion_is_logged_with_its_reason(cluster, leader, second, third):
+    def has_warned(node):
+        return any("warning" in line and "silent" in line for line in node.log.read_text().splitlines())
+
+    with faults.cut_link(third):
+        until(lambda: all(map(has_warned, third.others)), "both survivors warn of the silent member", 30)
+
+
+@scenario
+def equally_slow_disks_demote_no_member(cluster, leader, second, third):
+    with PacedWriters(cluster.nodes) as writers, all_disks_slow(cluster, milliseconds=200):
+        assert writers.measure_rate(15) > 0, "The cluster answers no writes."
+        for node in cluster.nodes:
+            assert not cluster.departures(node), f"{node} reports the departures {cluster.departures(node)}."
+
+
+@scenario
+def slow_node_is_pardoned_when_the_quorum_needs_it(cluster, leader, second, third):
+    # The disk stays slow, so the node cannot return by passing its probation.
+    with PacedWriters([second]), faults.slow_disk(third):
+        wait_until_left_out(cluster, third)
+        cluster.connect(leader).put("key", b"missed")
+        leader.kill()
+        cluster.wait_until_serving([second, third])
+        assert cluster.connect(third)("GET", "key") == b"missed", "A write from the time of the quarantine is lost."
+
+
+@scenario
+def slow_node_stays_when_the_quorum_needs_it(cluster, leader, second, third):
+    leader.kill()
+    cluster.wait_until_serving([second, third])
+    with PacedWriters([second]) as writers, faults.slow_disk(third):
+        assert writers.measure_rate(10) > 0, "The cluster answers no writes."
+        departed = [name for name, _ in cluster.departures(second)]
+        assert departed == [leader.name], f"Only {leader} should have departed, and not {departed}."
+
+
+@scenario
+def restart_does_not_clear_a_quarantine(cluster, leader, second, third):
+    with PacedWriters(third.others), faults.slow_disk(third):
+        wait_until_left_out(cluster, third)
+        third.kill()
+    third.start()
+    until(lambda: "quarantine" in cluster.readiness(third), f"the new process of {third} reports its quarantine", 30)
+    assert third not in cluster.members(leader), f"{third} is a member during its quarantine."
+    cluster.wait_until_serving(cluster.nodes)
+
+
+@scenario
+def power_losses_of_a_peer_leave_no_descriptors(cluster, leader, second, third):
+    def descriptors(node):
+        return len(os.listdir(f"/proc/{node.process.pid}/fd"))
+
+    # A leak of one descriptor for each loss exceeds the limit.
+    losses = 3
+    limits = {node: descriptors(node) + losses - 1 for node in third.others}
+    for _ in range(losses):
+        third.lose_power()
+        wait_until_left_out(cluster, third)
+        third.start()
+        cluster.wait_until_serving(cluster.nodes)
+    until(lambda: all(descriptors(node) <= limit for node, limit in limits.items()), f"the descriptors are back within {limits}", 30)
+
+
+def passes(number, name):
+    function = SCENARIOS[name]
+    start = time.monotonic()
+    try:
+        with StoreCluster(number, has_file_systems=function is frozen_disk_is_demoted) as cluster:
+            function(cluster, *cluster.ranking())
+    except Exception:
+        print(f"✘ {name}\n{traceback.format_exc()}")
+        return False
+    print(f"✔ {name} ({time.monotonic() - start:.0f} s)")
+    return True
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", help="runs only the scenarios whose names contain one of these")
+    parser.add_argument("--jobs", type=int, default=2, help="the number of scenarios that run at once")
+    options = parser.parse_args()
+    for part in options.names:
+        if not any(part in name for name in SCENARIOS):
+            parser.error(f'No name contains "{part}". The scenarios are: {", ".join(SCENARIOS)}')
+    names = [name for name in SCENARIOS if not options.names or any(part in name for part in options.names)]
+    isolate()
+    with multiprocessing.get_context("fork").Pool(options.jobs) as pool:
+        results = pool.starmap(passes, enumerate(names), chunksize=1)
+    if not all(results):
+        sys.exit(f"{results.count(False)} of {len(results)} scenarios have failed.")
+
+
+if __name__ == "__main__":
+    main()
