@@ -4,7 +4,6 @@ import argparse
 import dataclasses
 import functools
 import itertools
-import multiprocessing
 import os
 import sys
 import time
@@ -13,7 +12,7 @@ from collections.abc import Callable
 import lasting_faults as faults
 from cluster import StoreCluster
 from etcd import EtcdCluster
-from isolation import isolate, run
+from isolation import in_processes, isolate, run
 from load import LARGE_VALUE_BYTES, REGAINED_SHARE, PacedWriters
 
 # The goal: the healthy nodes regain their speed within this time, and no write at them waits longer than the next.
@@ -115,8 +114,7 @@ def main():
     isolate("etcd")
     places = list(itertools.product(options.rows, options.columns))
     tasks = [(number, ROWS[row], COLUMNS[column], options.seconds) for number, (row, column) in enumerate(places)]
-    with multiprocessing.get_context("fork").Pool(options.jobs) as pool:
-        cells = dict(zip(places, pool.starmap(measure, tasks, chunksize=1), strict=True))
+    cells = dict(zip(places, in_processes(measure, tasks, options.jobs), strict=True))
     etcd_version = run("etcd --version").split()[2]
     print(f"{time.strftime('%F')}, on {os.cpu_count()} cores, with etcd {etcd_version} and {options.jobs} cells at once:\n")
     print_table(cells, options.rows, options.columns)

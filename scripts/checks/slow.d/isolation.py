@@ -3,6 +3,7 @@
 The files are in memory and the priority is raised, so that an injected fault is the only slowness, even on a busy machine.
 """
 
+import multiprocessing
 import os
 import shutil
 import signal
@@ -40,6 +41,16 @@ def isolate(*tools):
     os.umask(0o077)
     run(f"mount -t tmpfs -o mode=755 tmpfs {MEMORY}")
     subprocess.run(["cc", "-O1", "-pthread", "-o", SLOW_SYNC, Path(__file__).with_name("slow_sync.c")], check=True)
+
+
+def in_processes(function, argument_lists, jobs):
+    """Calls a function with each list of arguments, in `jobs` processes, and returns the results."""
+    with multiprocessing.get_context("fork").Pool(jobs) as pool:
+        results = pool.starmap_async(function, argument_lists, chunksize=1)
+        # The end of the block would send SIGTERM, whose handler never runs in a worker that is just beginning to wait for a lock.
+        pool.close()
+        pool.join()
+        return results.get()
 
 
 def _run_in_namespaces():

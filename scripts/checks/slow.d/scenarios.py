@@ -2,7 +2,6 @@
 
 import argparse
 import contextlib
-import multiprocessing
 import os
 import shutil
 import sys
@@ -12,7 +11,7 @@ import traceback
 import lasting_faults as faults
 from cluster import StoreCluster
 from harness import until
-from isolation import isolate
+from isolation import in_processes, isolate
 from load import REGAINED_SHARE, PacedWriters, repeating
 
 SCENARIOS = {}
@@ -269,8 +268,7 @@ def main():
             parser.error(f'No name contains "{part}". The scenarios are: {", ".join(SCENARIOS)}')
     names = [name for name in SCENARIOS if not options.names or any(part in name for part in options.names)]
     isolate()
-    with multiprocessing.get_context("fork").Pool(options.jobs) as pool:
-        results = pool.starmap(passes, enumerate(names), chunksize=1)
+    results = in_processes(passes, enumerate(names), options.jobs)
     if not all(results):
         sys.exit(f"{results.count(False)} of {len(results)} scenarios have failed.")
 
