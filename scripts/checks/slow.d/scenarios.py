@@ -11,7 +11,7 @@ import traceback
 import lasting_faults as faults
 from cluster import StoreCluster
 from harness import until
-from isolation import in_processes, isolate
+from isolation import in_processes, isolate, run
 from load import REGAINED_SHARE, PacedWriters, repeating
 
 SCENARIOS = {}
@@ -234,12 +234,18 @@ def power_losses_of_a_peer_leave_no_descriptors(cluster, leader, second, third):
     def descriptors(node):
         return len(os.listdir(f"/proc/{node.process.pid}/fd"))
 
+    def is_connected(node):
+        return bool(run(f"ss --net {node.host} --tcp --numeric --no-header state established dst {third.address}"))
+
     # A leak of one descriptor for each loss exceeds the limit.
     losses = 3
     limits = {node: descriptors(node) + losses - 1 for node in third.others}
     for _ in range(losses):
-        third.lose_power()
-        wait_until_left_out(cluster, third)
+        # A host that is back resets the old connections. The survivors must close them without that help.
+        with faults.cut_link(third):
+            third.lose_power()
+            wait_until_left_out(cluster, third)
+            until(lambda: not any(map(is_connected, third.others)), f"all connections to {third} are closed", 30, interval=0.5)
         third.start()
         cluster.wait_until_serving(cluster.nodes)
     until(lambda: all(descriptors(node) <= limit for node, limit in limits.items()), f"the descriptors are back within {limits}", 30)
