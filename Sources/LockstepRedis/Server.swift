@@ -43,7 +43,13 @@ final class Server {
             group.state == .restoring
                 || group.name.hasPrefix("\(namespace.name)/") && [.recovering, .busy].contains(group.state)
         }
-        while await node.report().groups.contains(where: isLoading) { try await Task.sleep(for: .milliseconds(20)) }
+        // A node that is excluded while it loads reports no groups.
+        while case let report = await node.report(),
+            report.state == .joining || report.groups.contains(where: isLoading)
+        {
+            if report.isLeaving { break }
+            try await Task.sleep(for: .milliseconds(20))
+        }
         await namespace.waitForSlots()
     }
 
