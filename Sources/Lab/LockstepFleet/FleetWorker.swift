@@ -44,6 +44,8 @@ package struct FleetWorker {
         isStrict = try arguments.text("strict") == "1"
         // On a busy host, a false suspicion would fail calls.
         if isStrict { (configuration.failureTimeout, configuration.diskTimeout) = (.seconds(1), .seconds(60)) }
+        // A soak stops the same member many times a minute, and waits for its return each time.
+        configuration.quarantineTime = .zero
         self.configuration = configuration
         callers = try arguments.number("callers")
         state = try arguments.number("state")

@@ -64,6 +64,8 @@ class Region:
         Path("app.py").write_text(PIPELINE)
         os.environ |= identity("client") | {
             "LOCKSTEP_CLUSTER": "soak", "LOCKSTEP_KEY": secrets.token_hex(), "LOCKSTEP_SEEDS": SEEDS, "LOCKSTEP_FAILURE_TIMEOUT": "1s",
+            # The soak cuts the same node off many times a minute, and waits for its return each time.
+            "LOCKSTEP_QUARANTINE_TIME": "0s",
             "LOCKSTEP_JOIN_TIMEOUT": "3m", "LOCKSTEP_STORE_PASSWORD": PASSWORD, "no_proxy": "*",
         }
         run(

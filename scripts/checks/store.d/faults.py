@@ -58,6 +58,8 @@ class Hosts(Store):
     def settings(self, node):
         return super().settings(node) | {
             "LOCKSTEP_LISTEN": f"{self.hosts[node]}:7400", "LOCKSTEP_SEEDS": ",".join(f"{host}:7400" for host in self.hosts),
+            # The same node is cut off many times a minute, and has to return each time.
+            "LOCKSTEP_QUARANTINE_TIME": "0s",
             "LOCKSTEP_FABRIC": "tcp", "LOCKSTEP_SECURITY": "plaintext", "LOCKSTEP_STORE_PASSWORD": self.password,
         }
 

@@ -34,7 +34,7 @@ struct Candidacy {
             case .admitted:
                 return
             case .keptOut(let reason):
-                try deadline.noteKeptOut(because: reason)
+                deadline.noteKeptOut()
                 if exchange(&reported, with: reason) != reason { report(reason) }
                 guard now() >= nextWarning else { break }
                 nextWarning = Self.warningInterval.deadline
@@ -42,7 +42,7 @@ struct Candidacy {
             case .unknown:
                 break
             }
-            try await rest()
+            try await rest(keptOut: reported)
         }
     }
 
@@ -132,8 +132,12 @@ struct Candidacy {
             """)
     }
 
-    private func rest() async throws {
+    private func rest(keptOut reason: String? = nil) async throws {
         guard now() < deadline.time else {
+            if let reason {
+                throw LockstepError(
+                    .joinTimedOut, "The cluster did not admit this node within `joinTimeout`. \(reason)")
+            }
             throw LockstepError(
                 .joinTimedOut,
                 """

@@ -13,12 +13,10 @@ final class JoinDeadline: Sendable {
     /// The deadline on the monotonic clock.
     var time: Int64 { end.load(ordering: .relaxed) }
 
-    /// Notes that the members have just said why they keep the node out. Throws if the node waits no longer.
-    func noteKeptOut(because reason: String) throws(LockstepError) {
+    /// Notes that the members have just said why they keep the node out.
+    func noteKeptOut() {
         if configuration.rejoin == .automatically {
             end.store(configuration.joinTimeout.deadline, ordering: .relaxed)
-        } else if now() >= time {
-            throw LockstepError(.joinTimedOut, "The cluster did not admit this node within `joinTimeout`. \(reason)")
         }
     }
 }

@@ -6,13 +6,15 @@ extension CatalogueEntry {
     ///   that have yet to catch up.
     func canSpare(_ member: View.Member, isStuck: Bool, in view: View) -> Bool {
         guard hosts[member.incarnation] != nil, stage != .lost else { return true }
-        guard stage == .active else { return stage == .waiting && durable == nil }
+        guard stage == .active else { return stage == .waiting && (durable == nil || isStuck) }
         let others = view.members.filter { other in
             other != member && other.role.hosts && !isLeaving(other.incarnation)
                 && hosts[other.incarnation]?.hasRefused != true
         }
         let whole = others.filter { hosts[$0.incarnation]?.status == .whole }
         guard !whole.isEmpty else { return false }
+        // A group that is suspended with the member must not keep all other groups stuck.
+        if isStuck, lacksMembers(in: view) { return true }
         let remaining = isStuck ? others : whole
         // A spare takes the place of a replica in the same view. A durable group also waits until that spare has the state.
         let hosting = others.count { hosts[$0.incarnation] != nil }

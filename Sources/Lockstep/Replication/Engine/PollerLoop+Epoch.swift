@@ -321,10 +321,23 @@ extension PollerLoop {
             noteCatalogue()
             others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }
         } else {
-            announce(.restored(group: group.name))
+            announceRestored(shard, attempt)
             if isWedged, let shardID = engine.value.active?.value.part.shardID {
                 membership.noteRestored(group: shardID, in: view.number)
             }
+        }
+    }
+
+    /// Tells all members that a shard has its state. A durable replica first writes the entries that came during the transfer,
+    /// because the group would wait for those entries once the replica is a holder.
+    private func announceRestored(_ shard: Int, _ attempt: UInt64) {
+        guard let engine = shards.value[shard] else { return }
+        let update = CatalogueUpdate.restored(group: engine.value.group.name)
+        guard let durable = engine.value.durable else { return announce(update) }
+        durable.flush()
+        durable.log.node.apply(nil) { [poller] failure in
+            guard failure == nil else { return }
+            poller.run { if $0.shards.value[shard]?.value.attempt == attempt { $0.announce(update) } }
         }
     }
 
