@@ -238,7 +238,9 @@ final class NodeLifecycle: Sendable {
                 ) { [weak monitor] in monitor?.note($0) }
             } catch is CancellationError {
                 return nil
-            } catch {
+            } catch let failure {
+                // The former incarnation's own lock would be reported as that of another node.
+                let error: any Error = incarnation.registry.pollers.log?.hangingWrite ?? failure
                 monitor.noteJoinFailure(error)
                 logger.error("this node has not come back yet", metadata: ["reason": "\(error)"])
                 // A node that has only waited in vain must be there when the others come.

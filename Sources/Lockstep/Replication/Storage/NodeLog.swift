@@ -449,6 +449,14 @@ package final class NodeLog: Sendable {
         return former.onFailure
     }
 
+    /// The error for a log that has ended, and that still locks its directory because a write hangs; otherwise nil.
+    var hangingWrite: LockstepError? {
+        guard ending != nil, !closed.isAnswered else { return nil }
+        return LockstepError(
+            .storageFailed,
+            "A write to \"\(store.disk.path)\" hangs. Check the disk; the node joins again when the write has ended.")
+    }
+
     /// Writes the queued work and unlocks the directory, unless the disk hangs.
     func close() async {
         for log in state.withLock(\.groups).values where log.signer != nil {
