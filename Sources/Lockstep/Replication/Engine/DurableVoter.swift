@@ -32,6 +32,8 @@ final class DurableVoter {
         cancelWork()
         guard entry.stage != .recovering else { return offer(promising: vote, in: view) }
         if entry.stage == .established { log.node.acceptedLosses.withLock { _ = $0.remove(log.group.name) } }
+        // A returning node learns an established set with each group that it hosts.
+        if entry.stage == .established, !entry.isHolder(view.me.incarnation) { return log.recordLater(vote) }
         let proposed = entry.stage == .voting ? vote.sets.last?.id : nil
         log.record(vote, isHolder: entry.isHolder(view.me.incarnation)) { [announce, identity = log.node.identity] in
             if let proposed { announce(.voted(proposed, directory: identity)) }

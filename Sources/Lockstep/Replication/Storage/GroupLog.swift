@@ -177,6 +177,12 @@ final class GroupLog: Sendable {
         if !node.rules.contains(.persistedBeforePublished), !vote.sets.isEmpty { done() }
     }
 
+    /// Records a vote for which no member waits, so that it can share a write with the votes of other groups.
+    func recordLater(_ vote: Vote) {
+        let merge: @Sendable (inout GroupHistory) -> Void = { $0.stored.vote.merge(vote) }
+        node.applyLater((group.name, merge))
+    }
+
     // MARK: - Snapshots
 
     /// Returns true if a snapshot is due, and the group has changed since the last one.

@@ -40,6 +40,9 @@ package final class NodeLog: Sendable {
     /// The time between two checks that all files are still there. Each batch checks the file that it is written to.
     private static let checkInterval = Duration.seconds(1)
 
+    /// The longest time for which a change of ``applyLater(_:)`` waits for other work.
+    private static let laterMax = Duration.seconds(1)
+
     typealias Completion = @Sendable (_ failure: LockstepError?) -> Void
 
     private enum Work {
@@ -68,6 +71,8 @@ package final class NodeLog: Sendable {
         var isAsleep = false
         /// The number of threads that are queueing work which is to share a write.
         var gatherers = 0
+        /// True while the queue has only changes for which no caller and no member waits.
+        var mayWait = false
         var isFillingSpare = false
         /// The snapshots that wait for a thread, at most one of each group, and the number of those threads.
         var snapshots: Deque<@Sendable () throws -> Void> = []
@@ -175,6 +180,22 @@ package final class NodeLog: Sendable {
         if let ending = add(.change(change, session, done)) { done(ending) }
     }
 
+    /// Queues a change that is written with the next other work, or after a second. It keeps its order like any change.
+    func applyLater(_ change: LogStore.Change) {
+        let isFirst = state.withLock { state in
+            guard state.ending == nil else { return false }
+            let wasEmpty = state.queue.isEmpty
+            if wasEmpty { state.mayWait = true }
+            state.queue.append(.change(change, nil, { _ in }))
+            return wasEmpty
+        }
+        guard isFirst else { return }
+        Task { [weak self] in
+            await sleepUnlessCancelled(for: NodeLog.laterMax)
+            self?.apply(nil)
+        }
+    }
+
     /// Blocks until a change and the work that it follows are durable.
     func wait(for change: LogStore.Change? = nil, in session: LogSession? = nil) throws {
         try BlockingThread.wait { done in apply(change, in: session, then: done) }
@@ -195,6 +216,7 @@ package final class NodeLog: Sendable {
     private func add(_ work: Work) -> LockstepError? {
         let (ending, mustWake) = state.withLock { state in
             if state.ending == nil { state.queue.append(work) }
+            state.mayWait = false
             guard state.gatherers == 0 else { return (state.ending, false) }
             return (state.ending, exchange(&state.isAsleep, with: false))
         }
@@ -321,7 +343,8 @@ package final class NodeLog: Sendable {
     /// Takes the next records, or the next changes; nil when the log has ended.
     private func takeWork() -> [Work]? {
         state.withLock { state in
-            let work: [Work] = state.gatherers == 0 ? Self.takeBatch(from: &state.queue) : []
+            let isDue = state.gatherers == 0 && !state.mayWait
+            let work: [Work] = isDue ? Self.takeBatch(from: &state.queue) : []
             (state.isAsleep, state.turns) = (work.isEmpty, state.turns + 1)
             return state.ending == nil ? work : nil
         }

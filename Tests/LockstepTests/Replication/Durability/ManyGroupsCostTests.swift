@@ -33,6 +33,14 @@ struct ManyGroupsCostTests {
         return diaries
     }
 
+    /// Returns the revision of a directory's manifest. Each revision takes two syncs.
+    private func manifestWrites(in directory: String) throws -> Int64 {
+        let file = try LocalDisk(directory).open("manifest-a", forWriting: false, isDirect: false)
+        var revision: Int64 = 0
+        _ = try withUnsafeMutableBytes(of: &revision) { try file.read(into: $0, at: 24) }
+        return revision
+    }
+
     private func waitUntilActive(_ count: Int, on node: Node) async throws {
         while await node.groupStates().count(where: { $0 == .active }) < count {
             try await Task.sleep(for: .milliseconds(10))
@@ -67,7 +75,13 @@ struct ManyGroupsCostTests {
             let entries = try cluster.history(of: "g0", at: "a").end.index
 
             let returned = try await cluster.start("c") { $0.expecting = 3 }[0]
-            for number in 0..<count { try await host(number, on: returned) }
+            let writes = try manifestWrites(in: cluster.directory(of: "c"))
+            let start = now()
+            for number in 0..<count - 1 { try await host(number, on: returned) }
+            // The votes that the node learns while it hosts its groups share one write a second.
+            let hostingWrites = try manifestWrites(in: cluster.directory(of: "c")) - writes
+            #expect(hostingWrites <= (now() - start) / 1_000_000_000)
+            try await host(count - 1, on: returned)
             try await waitUntilActive(count, on: returned)
             #expect(returned.membership.view.number == view + 3)
             await cluster.crash()
