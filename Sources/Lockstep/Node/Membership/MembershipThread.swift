@@ -13,6 +13,8 @@ final class MembershipThread: SerialExecutor {
     private static let name = "lockstep-member"
     /// The shortest time slice that the kernel knows, in nanoseconds.
     private static let slice: Int64 = 100_000
+    /// The time after which jobs give way to a heartbeat. A node that returns asks for the states of all its groups at once.
+    private static let jobTime = Duration.milliseconds(2)
 
     private struct Queue {
         var jobs: [@Sendable () -> Void] = []
@@ -37,11 +39,15 @@ final class MembershipThread: SerialExecutor {
         }
     }
 
-    /// Runs the queued jobs in their order; false if there were none.
+    /// Runs the queued jobs in their order, and leaves the rest for the next call after ``jobTime``; false if there were none.
     func runJobs() -> Bool {
         let jobs = queue.withLock { exchange(&$0.jobs, with: []) }
-        for job in jobs { job() }
-        return !jobs.isEmpty
+        guard !jobs.isEmpty else { return false }
+        let deadline = Self.jobTime.deadline
+        var rest = jobs[...]
+        repeat { rest.removeFirst()() } while !rest.isEmpty && now() < deadline
+        if !rest.isEmpty { queue.withLock { [rest] in $0.jobs.insert(contentsOf: rest, at: 0) } }
+        return true
     }
 
     private func drain() {
