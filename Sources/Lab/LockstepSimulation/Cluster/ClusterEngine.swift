@@ -205,6 +205,7 @@ final class ClusterEngine: @unchecked Sendable {
     private func noteStates() {
         guard let view = process.view else { return }
         noteHoldings(in: view.number)
+        process.world.disks?.noteTurn(of: process, in: view.number)
         for group in process.world.workload.groups {
             if let damage = member.damage(to: group) {
                 process.world.report(Violation(.integrity, "\(process.name): \(damage.message)"))

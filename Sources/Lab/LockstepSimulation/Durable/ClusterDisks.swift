@@ -18,6 +18,8 @@ final class ClusterDisks: @unchecked Sendable {
     var accessesLeft = Int.max
     /// True if all nodes have crashed, and none starts in this cluster any more.
     private(set) var isDown = false
+    /// True once some node of this cluster has begun the durable group.
+    private var hasRecovered = false
 
     private enum Fault: String, CaseIterable {
         case crash = "crashes at an access to its disk"
@@ -90,6 +92,15 @@ final class ClusterDisks: @unchecked Sendable {
         guard hasFaults, !isDown, !setup.isOneHost, world.random.oneIn(2) else { return }
         process.note("loses power")
         directories[process.index].failPower()
+    }
+
+    /// At times ends the view just when the first node has begun the group, so that other replicas wedge before they learn of that.
+    func noteTurn(of process: ClusterProcess, in view: UInt64) {
+        guard !hasRecovered, process.engine.member.has(DurableSetup.group) else { return }
+        hasRecovered = true
+        guard world.random.oneIn(2) else { return }
+        process.note("begins the group just before view \(view) ends")
+        for other in world.alive { other.tell(.changeWanted(view: view)) }
     }
 
     /// Kills all processes at once.
