@@ -1,3 +1,4 @@
+import DequeModule
 import LockstepFabric
 import LockstepProtocol
 import Synchronization
@@ -41,11 +42,15 @@ extension PollerLoop {
         view = next
         isWedged = false
         deferredView.reset()
+        // A state that is arriving outlasts the view. All other states are requested again.
+        transfers = transfers.filter { shards.value[$0]?.value.backlog?.isPromising == true }
+        waitingTransfers = []
         beginSpreading()
         if let catalogue { take(catalogue) }
         let all = Array(shards.value.engines.indices)
         gatherWrites(of: all) {
             for shard in all { enter(shard) }
+            beginTransfers()
             shards.value.noteAllDoorbells()
             for shard in all { answerSearch(shard) }
             afterCatalogue(in: all)
@@ -118,7 +123,9 @@ extension PollerLoop {
             shards.value.connect(part.shardID, to: shard)
             shards.value.noteChanged(shard)
             if engine.value.needsState {
-                membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
+                // A suspended group may need this replica, so it does not wait for a turn behind groups that serve.
+                if isSuspended { waitingTransfers.prepend(shard) } else { waitingTransfers.append(shard) }
+                beginTransfers()
             }
         } else if catalogue.state.isLost(group) {
             engine.value.fail(LockstepError.stateLost(group))
@@ -224,6 +231,19 @@ extension PollerLoop {
 
     // MARK: - State for late joiners
 
+    /// The most states that a poller receives at once. Each takes a thread, buffers and descriptors here and at its source.
+    private static let transfersMax = 32
+
+    /// Requests the states of waiting shards, as far as there is room for further transfers.
+    private func beginTransfers() {
+        transfers = transfers.filter { !hasFailed(shard: $0) && shards.value[$0]?.value.backlog?.isDiscarding == false }
+        while transfers.count < Self.transfersMax, let shard = waitingTransfers.popFirst() {
+            guard let engine = shards.value[shard], engine.value.needsState else { continue }
+            if engine.value.backlog?.isDiscarding == false { transfers.insert(shard) }
+            membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
+        }
+    }
+
     /// Announces that this node lacks a shard's state, if the members are searching for that state.
     private func answerSearch(_ shard: Int) {
         guard let engine = shards.value[shard], catalogue.state.asksForState(of: engine.value.group, in: view),
@@ -294,6 +314,7 @@ extension PollerLoop {
     private func refuseState(_ shard: Int, because error: LockstepError) {
         guard let engine = shards.value[shard] else { return }
         engine.value.refuseState(because: error)
+        beginTransfers()
         // Without the catalogue this node cannot be a member.
         if shard == CatalogueShard.index { return membership.giveUp(error) }
         announce(.refused(group: engine.value.group.name, reason: error.message.cutToSentence))
@@ -306,6 +327,7 @@ extension PollerLoop {
         switch result {
         case .success:
             engine.value.finishRestoring()
+            beginTransfers()
         case .failure(is StateInterruption):
             engine.value.loseState()
             guard engine.value.needsState else { return answerSearch(shard) }

@@ -43,6 +43,9 @@ package final class PollerLoop {
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
     let deferredView: DeferredView
+    /// The shards whose state has been requested, and the shards that wait for their turn to request it.
+    var transfers: Set<Int> = []
+    var waitingTransfers: Deque<Int> = []
     /// True if this node was last told that it may leave; nil before it is told.
     private var mayLeave: Bool?
     /// The most turns between two checks of the deadlines, if the thread never sleeps.

@@ -51,13 +51,13 @@ struct HostingCommand: AsyncParsableCommand {
                 for number in 0..<count { _ = try await host(number, on: nodes).add(1, 2, 3) }
             }
             await nodes[2].leave()
-            try await waitUntilActive(nodes[0])
+            try await waitUntilActive(count, on: nodes[0])
             var returned: Node?
             let comeback = try await cost(at: nodes[0]) {
                 let node = try await Node.join(nodes[2].configuration)
                 returned = node
                 for number in 0..<count { _ = try await host(number, on: [node]) }
-                try await waitUntilActive(node)
+                try await waitUntilActive(count, on: node)
             }
             await returned?.leave()
             return (creation, comeback)
@@ -80,9 +80,9 @@ struct HostingCommand: AsyncParsableCommand {
         return handles[0]
     }
 
-    private func waitUntilActive(_ node: Node) async throws {
+    private func waitUntilActive(_ count: Int, on node: Node) async throws {
         let deadline = PerfLimits.answer.deadline
-        while await node.groupStates().contains(where: { $0 != .active }) {
+        while await node.groupStates().count(where: { $0 == .active }) < count {
             guard now() < deadline else {
                 throw ProgramFailure(
                     "The groups of \"\(node.configuration.name)\" do not serve after \(PerfLimits.answer). Try fewer groups."
