@@ -30,9 +30,8 @@ final class DelayMeter {
     private var tally: DelayTally
     private var observed = PeerSet()
     private var nextVerdict = Int64.min
-    /// The time by which this poller has lately been late itself, and the time of that estimate.
-    private var ownDelay: Int64 = 0
-    private var sampledAt: Int64 = 0
+    /// The time by which this poller has lately been late itself.
+    private let ownDelay = RecentPeak()
     /// The counts of one duty. The array is kept so that a sample in which no member lags allocates nothing.
     private var counts: [UInt64?] = []
 
@@ -63,8 +62,7 @@ final class DelayMeter {
     /// Reads the counters of the watched shards, and from time to time publishes the complaints.
     func sample(_ loop: PollerLoop, at now: Int64) {
         let lateness = now - deadline
-        ownDelay = min(max(lateness, ownDelay - (now - sampledAt) / 4), limits.standstill)
-        sampledAt = now
+        ownDelay.note(min(lateness, limits.standstill), endingAt: now)
         // A node that was stopped cannot tell for how long the other members were.
         if lateness > limits.standstill / 2 { watches = [:] }
         shards.keep { read($0, of: loop, at: now) }
@@ -128,7 +126,7 @@ final class DelayMeter {
         // Under full load the slowest disk is a whole buffer behind, however little slower it is. So only its pauses count.
         let seen = duty.needsDisk ? lag.standstill : lag.nanoseconds
         // Members that are equally slow are out of step by as much as one step takes.
-        let ownStep = max(ownDelay, duty.needsDisk ? board.ownWriteTime : 0)
+        let ownStep = max(ownDelay.value(at: now), duty.needsDisk ? board.ownWriteTime(at: now) : 0)
         guard seen >= limits.lag + 2 * ownStep else { return }
         // On average a wait is one interval longer than the samples show.
         tally.note(wait: seen + limits.sampleInterval, standstill: lag.standstill, for: member.incarnation, at: now)

@@ -32,8 +32,8 @@ final class LagBoard: Sendable {
         self.log = log
     }
 
-    /// The time that this node's disk has lately needed for a write, in nanoseconds.
-    var ownWriteTime: Int64 { log?.writeTime.load(ordering: .relaxed) ?? 0 }
+    /// Returns the time that this node's disk has lately needed for a write, in nanoseconds.
+    func ownWriteTime(at now: Int64) -> Int64 { log?.writeTime.value(at: now) ?? 0 }
 
     func publish(_ complaints: Complaints, in view: UInt64, by poller: Int, at now: Int64) {
         state.withLock { $0.verdicts[poller] = Verdict(complaints: complaints, view: view, time: now) }

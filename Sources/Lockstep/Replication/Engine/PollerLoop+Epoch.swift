@@ -357,7 +357,7 @@ extension PollerLoop {
         let update = CatalogueUpdate.restored(group: engine.value.group.name)
         guard let durable = engine.value.durable else { return announce(update) }
         durable.flush()
-        durable.log.node.apply(nil) { [poller] failure in
+        durable.log.node.apply(nil, in: durable.session) { [poller] failure in
             guard failure == nil else { return }
             poller.run { if $0.shards.value[shard]?.value.attempt == attempt { $0.announce(update) } }
         }

@@ -25,8 +25,8 @@ package final class NodeLog: Sendable {
     let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.
     let writes = DurationHistogram(DurationHistogram.writesName)
-    /// The time that the last batches and changes took, in nanoseconds. It rises at once, and falls within some writes.
-    let writeTime = Atomic<Int64>(0)
+    /// The longest time that a batch or a change has lately taken.
+    let writeTime = RecentPeak()
     /// The number of loaded groups, and the bytes that their next snapshots are expected to write.
     private let snapshotCosts = Mutex((groups: 0, bytes: 0))
     private let state = Mutex(State())
@@ -337,7 +337,8 @@ package final class NodeLog: Sendable {
     private func timing(_ write: () throws -> Void) rethrows {
         let start = now()
         try write()
-        writeTime.store(max(now() - start, writeTime.load(ordering: .relaxed) / 4 * 3), ordering: .relaxed)
+        let end = now()
+        writeTime.note(end - start, endingAt: end)
     }
 
     /// Takes the next records, or the next changes; nil when the log has ended.
