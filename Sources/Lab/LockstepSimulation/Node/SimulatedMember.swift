@@ -119,7 +119,11 @@ package final class SimulatedMember: @unchecked Sendable {
     // MARK: - Turns
 
     /// Lets the poller's thread go on: it takes a turn, and parks in the fabric if there was nothing to do.
-    package func step() { poller.occupy { loop?.step(&turns) } }
+    package func step() {
+        poller.occupy { loop?.step(&turns) }
+        // A simulated sleep returns at once. The time until the next step must not look like one long update.
+        poller.progress.park()
+    }
 
     /// True if this node knows the groups of the cluster.
     package var hasCatalogue: Bool { loop?.catalogue.isWhole ?? false }

@@ -17,7 +17,7 @@ package final class Poller: SerialExecutor {
     let index: Int
     let home: PollerHome
     /// The poller's current activity.
-    let progress = PollerProgress()
+    package let progress = PollerProgress()
     let lease: Lease
     let lags: LagBoard
     let loopLock = LoopLock()

@@ -2,7 +2,7 @@ import Synchronization
 
 /// A poller's current activity, for other threads to watch. Only the thread turning its loop writes it, with plain
 /// stores.
-final class PollerProgress: Sendable {
+package final class PollerProgress: Sendable {
     private let steps = Atomic<UInt64>(0)
     private let isParked = Atomic<Bool>(false)
     private let shard = Atomic<Int>(Snapshot.noShard)
@@ -60,7 +60,7 @@ final class PollerProgress: Sendable {
     @inline(__always)
     func step() { steps.store(steps.load(ordering: .relaxed) &+ 1, ordering: .relaxed) }
 
-    func park() { isParked.store(true, ordering: .relaxed) }
+    package func park() { isParked.store(true, ordering: .relaxed) }
 
     func unpark() {
         isParked.store(false, ordering: .relaxed)
