@@ -19,7 +19,7 @@ struct DepartedNodesTests {
         let own = MeshNode(
             name: "x", incarnation: .random(in: 1 ... .max), process: 1, regionSize: region.region.size,
             address: endpoint.address)
-        let rdma = try RDMAUse(cluster.configuration("x"), own: region)
+        let rdma = try RDMAUse(cluster.configuration("x"), own: region, logger: cluster.log.logger)
         let inbox = MeshInbox()
         let mesh = try Mesh(
             MeshPlan(
