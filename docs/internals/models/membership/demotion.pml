@@ -6,7 +6,8 @@
  * before the next view.
  *
  *   Harmless  After a demotion the live members are a quorum of the nodes and of the group, and one of them has the state. If the
- *             member was only slow, the group goes on without waiting for a member that catches up.
+ *             member was only slow, the group goes on without waiting for a member that catches up. A group that was
+ *             down at the complaint about a stuck member has no such promise, and relies on the pardon.
  *   Serving   If a quorum runs and the cluster has no step left, the group serves. No quarantine or probation has to end for that.
  *
  * Weaker rules: NO_NODES, NO_GROUP, NO_STATE, COUNT_LOADING, KEEP_COMPLAINTS, WITH_OTHERS, NO_PARDON, NO_GROUP_PARDON, PARDON_BY_VIEW.
@@ -33,7 +34,7 @@ byte whole = GROUP;
 byte keptOut;
 /* The member that a majority calls demotable, as a set. A decision demotes one member, so the model keeps one complaint. */
 byte accused;
-bool isStuck;
+bool isStuck, wasGroupDown;
 hidden byte isHarmless, isServing, isGoal;
 
 #define canDecide isMajority(live, view)
@@ -57,6 +58,8 @@ hidden byte isHarmless, isServing, isGoal;
 #define keepsState (whole & ~ME)
 #endif
 #define canSpare(counted) ((view & ME) && keepsNodes && (!(GROUP & ME) || keepsState && keepsVoters(counted)))
+/* A group that does not serve with a stuck member must not keep all other groups stuck. It recovers, or it lacks voters. */
+#define isGroupDown (whole == 0 || !isMajority(view, GROUP) && (whole & ~ME))
 
 /* The leader demotes a member only if all other members survive. */
 #ifdef WITH_OTHERS
@@ -90,6 +93,7 @@ inline install(members) {
 #ifndef KEEP_COMPLAINTS
     accused = 0;
     isStuck = false;
+    wasGroupDown = false;
 #endif
     whole = whole & view;
     keptOut = keptOut & ~view
@@ -97,14 +101,15 @@ inline install(members) {
 
 active [N] proctype node() {
     do
-    :: d_step { canSpare(whole) && !needsMembers -> accused = ME; isStuck = false }
-    :: d_step { canSpare(view) -> accused = ME; isStuck = true }
+    :: d_step { canSpare(whole) && !needsMembers -> accused = ME; isStuck = false; wasGroupDown = false }
+    :: d_step { canSpare(view) || (view & ME) && keepsNodes && isGroupDown -> accused = ME; isStuck = true; wasGroupDown = isGroupDown }
     :: d_step {
         (accused & view & ME) && mayPropose ->
         printf("%d is demoted\n", _pid);
         live = live & ~ME;
         isHarmless = isMajority(live, ALL) &&
-            (!(GROUP & ME) || (live & whole) && isMajority((isStuck -> live : live & whole), GROUP));
+            (!(GROUP & ME) || isStuck && wasGroupDown ||
+            (live & whole) && isMajority((isStuck -> live : live & whole), GROUP));
         assert(isHarmless);
         keptOut = keptOut | ME;
         install(live)
