@@ -267,7 +267,7 @@ def passes(number, name):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="runs only the scenarios whose names contain one of these")
-    parser.add_argument("--jobs", type=int, default=2, help="the number of scenarios that run at once")
+    parser.add_argument("--jobs", type=int, default=1, help="the number of scenarios that run at once")
     options = parser.parse_args()
     for part in options.names:
         if not any(part in name for name in SCENARIOS):
