@@ -173,7 +173,7 @@ def return_after_a_short_cut_is_cheap(cluster, leader, second, third):
         first_sync = third.sync_count
         with faults.cut_link(third):
             cluster.connect(leader).put("key", b"missed")
-        cluster.wait_until_serving([third])
+        until(lambda: third in cluster.members(leader) and cluster.is_ready(third), f"{third} has returned", 60)
         assert cluster.connect(third)("GET", "key") == b"missed", f"{third} lacks the write that it has missed."
         changes = cluster.view(leader) - first_view
         syncs = third.sync_count - first_sync
