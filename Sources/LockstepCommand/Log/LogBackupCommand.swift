@@ -31,6 +31,12 @@ struct LogBackupCommand: ParsableCommand {
             throw ProgramFailure(
                 "\"\(directory)\" belongs to a mirror or its witness. Back up the data directory of a node.")
         }
+        // The directory still names its node as a holder, although the other members have gone on.
+        if JoinProgress(at: StatusAddress(cluster: owner.cluster, node: owner.node))?.keptOut != nil {
+            throw ProgramFailure(
+                "The members keep \"\(owner.node)\" out, so its directory lacks the latest updates. Back up another node."
+            )
+        }
         try LogCommand.copy(to: to) { copy in
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)

@@ -44,7 +44,10 @@ package struct RDMAChoice: Sendable, Equatable {
                 refusals.append(error.description)
             }
         }
-        guard let best else { throw FabricError(refusals.joined(separator: " "), isConfiguration: true) }
+        guard let best else {
+            let isDown = named.contains { $0.transport == .infiniBand && !$0.isActive }
+            throw FabricError(refusals.joined(separator: " "), isConfiguration: !isDown, isTemporary: isDown)
+        }
         self = best
     }
 

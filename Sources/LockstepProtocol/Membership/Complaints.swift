@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// One member's opinion on the speed of the members of its view, including itself. A complaint alone changes no view.
+/// One member's opinion on the speed of the members of its view. A complaint alone changes no view.
 package struct Complaints: Hashable, Sendable {
     /// The members whose progress this member has measured lately, because they share a busy group with it.
     package var observed: PeerSet

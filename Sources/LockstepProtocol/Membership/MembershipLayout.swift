@@ -90,6 +90,8 @@ struct MembershipSlotLayout {
     var decided: Int { start + 40 }
     /// 1 when this node has the state with which the view begins, whether its host is done with that or not.
     var holding: Int { start + 48 }
+    /// 1 when this node has wedged with ``WedgeReport/lacksGroups``.
+    var lacking: Int { start + 56 }
 
     var head: Range<Int> { start..<start + 64 }
     var acceptance: Range<Int> { accepted..<accepted + 8 }

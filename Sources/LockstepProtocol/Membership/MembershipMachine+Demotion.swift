@@ -14,28 +14,29 @@ extension MembershipMachine {
     }
 
     /// The members of which a majority complains, whether or not they can be demoted.
-    package var slowMembers: [MemberRecord] { members(thatMostCall: \.slow) }
+    package var slowMembers: [MemberRecord] { members(thatMostCall: \.slow, atLeast: 1) }
 
     /// The member that the next view leaves out as slow, provided that all other members survive.
     var memberToDemote: MemberRecord? {
         guard rules.contains(.demotion) else { return nil }
-        return members(thatMostCall: \.demotable).first { member in
+        // One complaint is never enough, because a member with a bad link finds all other members slow.
+        return members(thatMostCall: \.demotable, atLeast: 2).first { member in
             let rest = view.members.filter { $0 != member }
             return row(of: member)?.isBusy == false && view.isMajority(rest.contains) && surplus(of: rest) > 0
         }
     }
 
-    /// Returns the members that are in one of the sets of more than half of the voters that observe them. One voter is never
-    /// enough, because a member with a bad link finds all other members slow.
-    private func members(thatMostCall set: (Complaints) -> PeerSet) -> [MemberRecord] {
+    /// Returns the members that more than half of their observers have in one of their sets. A member does not judge itself.
+    private func members(thatMostCall set: (Complaints) -> PeerSet, atLeast least: Int) -> [MemberRecord] {
         let named = view.members.reduce(PeerSet()) { $0.union(set(complaints(of: $1))) }
         // The fast path: an idle leader runs this in every step.
         guard !named.isEmpty else { return [] }
-        let opinions = view.members.map { complaints(of: $0) }
         return view.members.filter { member in
+            guard named.contains(member.peer) else { return false }
+            let opinions = view.members.filter { $0 != member }.map { complaints(of: $0) }
             let complainers = opinions.count { set($0).contains(member.peer) }
             let observers = opinions.count { $0.observed.contains(member.peer) }
-            return complainers >= 2 && 2 * complainers > observers
+            return complainers >= least && 2 * complainers > observers
         }
     }
 

@@ -46,13 +46,15 @@ extension MembershipMachine {
         return view.members.filter { taken.contains($0) }
     }
 
-    /// Sorts voters before readers, and then by the number of opponents and by rank. The first rank loses a tie.
+    /// Sorts voters before readers, and then by the number of opponents. A tie goes against a member that lacks groups,
+    /// which cannot serve alone, then against the first rank, and then against the higher rank.
     private func inOrderOfPreference(_ followers: [MemberRecord]) -> [MemberRecord] {
-        func blame(_ member: MemberRecord) -> (role: Int, opponents: Int, rank: Int) {
+        func blame(_ member: MemberRecord) -> (role: Int, opponents: Int, lack: Int, rank: Int) {
             let role = member.votes ? 0 : 1
             let rank = view.rank(of: member) ?? 0
-            guard rules.contains(.arbiter) else { return (role, member == me ? 0 : 1, rank) }
-            return (role, disputes.opponentCount(of: member.incarnation), rank == 0 ? view.members.count : rank)
+            guard rules.contains(.arbiter) else { return (role, member == me ? 0 : 1, 0, rank) }
+            let lack = slot(of: member)?.lacksGroups == true ? 1 : 0
+            return (role, disputes.opponentCount(of: member.incarnation), lack, rank == 0 ? view.members.count : rank)
         }
         return followers.map { (member: $0, blame: blame($0)) }.sorted { $0.blame < $1.blame }.map(\.member)
     }

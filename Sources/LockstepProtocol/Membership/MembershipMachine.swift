@@ -165,6 +165,7 @@ package struct MembershipMachine: ~Copyable {
     package mutating func noteWedged(_ report: WedgeReport) {
         guard role == .member, phase == .wedging else { return }
         publish(report)
+        if report.lacksGroups { own.write(1, at: \.lacking, of: view.number) }
         own.write(1, at: \.wedged, of: view.number)
         promise(max(highestPromise, UInt64(leader ?? rank) + 1))
         phase = .wedged

@@ -44,6 +44,8 @@ package struct WedgeReport: Hashable, Sendable {
     package var receivedAtWedge: [ReceivedAtWedge]
     /// The holders of each group whose state not every voting member has.
     package var holders: [StateHolders]
+    /// True if the member lacks the state of some group. It is published in the slot's head, and not among the ``words``.
+    package var lacksGroups = false
 
     package init(receivedAtWedge: [ReceivedAtWedge], holders: [StateHolders] = []) {
         (self.receivedAtWedge, self.holders) = (receivedAtWedge, holders)

@@ -28,9 +28,10 @@ package struct LagLimits: Sendable {
 }
 
 extension NodeConfiguration {
+    /// The time after which a member without progress is stuck. A member that may be silent for a time may also stand still for it.
+    var standstillLimit: Duration { max(.seconds(1), failureTimeout, lagLimit * 10) }
+
     var lagLimits: LagLimits {
-        // A member that may be silent for a time may also stand still for that time.
-        let standstill = max(.seconds(1), failureTimeout, lagLimit * 10)
-        return LagLimits(lag: lagLimit, standstill: standstill, quarantine: quarantineTime, expectedNodes: expecting)
+        LagLimits(lag: lagLimit, standstill: standstillLimit, quarantine: quarantineTime, expectedNodes: expecting)
     }
 }

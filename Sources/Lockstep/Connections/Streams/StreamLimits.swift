@@ -4,10 +4,16 @@ package struct StreamLimits: Sendable {
     let short: Duration
 
     /// The limit for all other connections, and for idle connections.
-    package var long: Duration { short * 10 }
+    package let long: Duration
 
-    /// Creates the limits of a node. A process without a failure timeout, such as a mirror, has the least limits.
-    package init(failureTimeout: Duration = .zero) { short = max(.seconds(1), failureTimeout) }
+    /// Creates the limits of a node. A process that is no member, such as a mirror, has the least limits.
+    ///
+    /// - Parameter standstill: The time after which a member that makes no progress is demoted.
+    package init(standstill: Duration = .seconds(1)) {
+        // The demotion comes first, because a majority can tell which end of a stalled channel is at fault.
+        short = standstill * 3 / 2
+        long = standstill * 10
+    }
 
     /// Returns the limit of a connection; nil for a client's connection, whose limit the client chooses.
     package func limit(for purpose: StreamPurpose) -> StreamLimit? {

@@ -25,6 +25,8 @@ struct Candidacy {
     ///
     /// - Parameter report: Called when the reason for the wait changes, and with nil at its end.
     func pass(_ probation: Probation, after former: UInt64?, logger: Logger, report: (String?) -> Void) async throws {
+        // No update waits for a witness, which is often far away on purpose.
+        guard mesh.own.traits.role.hosts else { return }
         var reported: String?
         var nextWarning = Int64.min
         defer { if reported != nil { report(nil) } }

@@ -20,7 +20,7 @@ extension Membership {
     /// Notes the members that a view has left out, and releases the nodes that were gone in the view before.
     func releaseDeparted(after installation: Installation) {
         // Not at once: an excluded member learns from the others' rows that it is out.
-        let closingTime = StreamLimits(failureTimeout: configuration.failureTimeout).long.deadline
+        let closingTime = StreamLimits(standstill: configuration.standstillLimit).long.deadline
         for member in installation.previous.members where installation.view.rank(of: member) == nil {
             departed.closingTimes[member.incarnation] = closingTime
         }

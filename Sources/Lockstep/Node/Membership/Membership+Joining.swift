@@ -117,7 +117,7 @@ extension Membership {
         }
         let own = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
         var caller = try StreamCaller(security, of: own, logger: logger)
-        caller.limits = StreamLimits(failureTimeout: configuration.failureTimeout)
+        caller.limits = StreamLimits(standstill: configuration.standstillLimit)
         caller.filter = configuration.testHooks?.connectionFilter
         let endpoint = try await StreamEndpoint.listen(at: address, caller, deadline: deadline, logger: logger)
         logger.info("listening", metadata: ["at": "\(endpoint.address)", "fabric": "\(configuration.fabric)"])

@@ -71,6 +71,9 @@ package final class Probation: Sendable {
             return .keptOut(
                 "This node is in quarantine for \(seconds) more seconds, because \(cause). It returns at once if the quorum needs it."
             )
+        case .removed:
+            try await sleep(for: pollInterval)
+            return .keptOut("An operator has removed this node. End its process.")
         case .probation(let margin):
             await awaitTrial(among: members, margin: margin)
             return state.withLock(\.result)
@@ -95,7 +98,12 @@ package final class Probation: Sendable {
     }
 
     private func runTrial(among members: [UInt64], margin: Int64) async -> Standing {
+        let alarm = Task {
+            try await sleep(for: patience * 3)
+            state.withLock { $0.result = .keptOut("This node is on probation, and a sync hangs. Check its disk.") }
+        }
         let own = await measure(to: members)
+        alarm.cancel()
         guard max(own.sync ?? 0, own.echo ?? 0) > margin else { return .admitted }
         let theirs = await forEach(members) { member -> NodeSpeed? in
             let answer = await self.ask(.askSpeed, of: [member], within: self.patience * 4)
@@ -225,6 +233,7 @@ package final class Probation: Sendable {
         let limits = pollers.lags.limits
         let knowsExclusion = !loop.view.members.contains { $0.incarnation == former }
         guard loop.catalogue.isWhole, !loop.hasEnded, knowsExclusion else { return .undecided }
+        if former != nil, catalogue.quarantines.isRemoved(name) { return .removed }
         if loop.rules.contains(.pardon), catalogue.needsMembers(in: loop.view, expected: limits.expectedNodes) {
             return .atOnce
         }

@@ -126,7 +126,7 @@ package struct CatalogueState: Codable, Sendable {
     /// Records that an operator has drained or removed a node, so that it is no voter of any durable group.
     mutating func retire(_ name: String) {
         for group in groups.keys { groups[group]?.durable?.retire(name) }
-        quarantines.forget(name)
+        quarantines.noteRemoved(name)
     }
 
     /// Returns true if a durable group has a voter of this name.
@@ -254,14 +254,18 @@ package struct CatalogueState: Codable, Sendable {
     ///
     /// - Parameter expected: The number of configured nodes.
     func mayDemote(_ member: View.Member, isStuck: Bool, in view: View, expected: Int) -> Bool {
-        guard isStuck || hasDurableGroups && !needsMembers(in: view, expected: expected) else { return false }
+        let isSlownessEnough = hasDurableGroups && member.role.hosts && !needsMembers(in: view, expected: expected)
+        guard isStuck || isSlownessEnough else { return false }
         let rest = view.members.count { $0 != member && !leaving.contains($0.incarnation) }
         return 2 * rest > expected && groups.values.allSatisfy { $0.canSpare(member, isStuck: isStuck, in: view) }
     }
 
     /// Returns true if any node is admitted at once, however slow it is: the pardon.
     func needsMembers(in view: View, expected: Int) -> Bool {
-        2 * (view.members.count - leaving.count) <= expected || groups.values.contains { $0.lacksMembers(in: view) }
+        let staying = view.members.filter { !leaving.contains($0.incarnation) }
+        // With a witness, a single copy may be a majority.
+        if 2 * staying.count <= expected || staying.count(where: \.role.hosts) < 2 { return true }
+        return groups.values.contains { $0.lacksMembers(in: view) }
     }
 
     // MARK: - Derived state

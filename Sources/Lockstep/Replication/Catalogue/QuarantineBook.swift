@@ -14,6 +14,8 @@ struct QuarantineBook: Codable, Sendable {
         let began: Int64
         /// The cluster's time at which the node became a member again; nil while it is out.
         var returned: Int64?
+        /// True if an operator has removed the node while it was out.
+        var isRemoved = false
     }
 
     private var records: [String: Record] = [:]
@@ -28,13 +30,14 @@ struct QuarantineBook: Codable, Sendable {
         silences = silences.filter { time - $1 < Self.flappingPeriod }
         records = records.filter { _, record in record.returned.map { time - $0 < Self.goodPeriod } ?? true }
         for member in change.slow { begin(for: member.name, because: .slow, at: time) }
-        for member in change.silent where countsSilence {
+        for member in change.silent where countsSilence && member.role.hosts {
             // Between hosts a crash looks like silence. A process that is restarted twice has no bad link.
             let isFlapping = silences.updateValue(time, forKey: member.name) != nil && member.traits.hasRejoined
             if isFlapping { begin(for: member.name, because: .silent, at: time) }
         }
         for member in change.joined where records[member.name]?.returned == nil {
             records[member.name]?.returned = time
+            if isRemoved(member.name) { records[member.name] = nil }
         }
     }
 
@@ -42,14 +45,19 @@ struct QuarantineBook: Codable, Sendable {
         let former = records[name]?.count ?? 0
         records[name] = Record(reason: reason, count: former + 1, began: time)
         guard records.count > Self.recordsMax else { return }
-        if let oldest = records.min(by: { ($0.value.began, $0.key) < ($1.value.began, $1.key) }) { forget(oldest.key) }
+        if let oldest = records.min(by: { ($0.value.began, $0.key) < ($1.value.began, $1.key) }) {
+            records[oldest.key] = nil
+        }
     }
 
-    /// Clears the record of a node.
-    mutating func forget(_ name: String) {
-        records[name] = nil
+    /// Notes that an operator has removed a node. A new process of that name begins without a quarantine.
+    mutating func noteRemoved(_ name: String) {
         silences[name] = nil
+        if records[name]?.returned == nil { records[name]?.isRemoved = true } else { records[name] = nil }
     }
+
+    /// Returns true if an operator has removed a node that was kept out.
+    func isRemoved(_ name: String) -> Bool { records[name]?.isRemoved == true }
 
     /// Returns the quarantines of the nodes that have not returned, by name.
     ///
@@ -57,7 +65,7 @@ struct QuarantineBook: Codable, Sendable {
     ///   - time: The cluster's time.
     ///   - first: The length of a first quarantine, in nanoseconds.
     func quarantines(at time: Int64, first: Int64) -> [Quarantine] {
-        records.filter { $1.returned == nil }.sorted { $0.key < $1.key }.map { name, record in
+        records.filter { $1.returned == nil && !$1.isRemoved }.sorted { $0.key < $1.key }.map { name, record in
             let length = (1..<record.count).reduce(first) { length, _ in
                 min(2 * length, Quarantine.durationMax.nanoseconds)
             }

@@ -126,10 +126,11 @@ extension Pollers {
         runInOrder(wedge, { loop, _ in wedge(loop) }) { loops in
             let loops = loops.compactMap(\.self)
             let restored = loops.reduce(into: Set<GroupID>()) { $0.formUnion($1.restored) }
-            then(
-                WedgeReport(
-                    receivedAtWedge: loops.flatMap(\.receivedAtWedge),
-                    holders: loops.first.map { $0.catalogue.holders(in: $0.view, restored: restored) } ?? []))
+            var report = WedgeReport(
+                receivedAtWedge: loops.flatMap(\.receivedAtWedge),
+                holders: loops.first.map { $0.catalogue.holders(in: $0.view, restored: restored) } ?? [])
+            report.lacksGroups = loops.first?.lacksGroups == true
+            then(report)
         }
     }
 
@@ -160,6 +161,11 @@ private struct WedgedLoop: Sendable {
     let restored: [GroupID]
     let catalogue: CatalogueState
     let view: View
+
+    var lacksGroups: Bool {
+        let me = view.me.incarnation
+        return catalogue.began == nil || catalogue.expectsMoreGroups(on: me) || catalogue.isCatchingUp(me)
+    }
 }
 
 extension Collection<Poller> {

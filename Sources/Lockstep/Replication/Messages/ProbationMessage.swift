@@ -26,6 +26,8 @@ enum AdmissionTerms: Codable, Sendable {
     /// The node may be slower than the members by this many nanoseconds at most.
     case probation(margin: Int64)
     case quarantine(Quarantine.Reason, remainingSeconds: Int)
+    /// An operator has removed the node while it was kept out.
+    case removed
 }
 
 /// The mean times of a node's trials, in nanoseconds.

@@ -62,6 +62,19 @@ struct DemotionTests {
         }
     }
 
+    @Test("A demoted node that an operator removes does not return")
+    func removed() async throws {
+        try await DurableCluster.with { cluster in
+            let (nodes, diaries) = try await start(cluster) { $0.quarantineTime = .seconds(600) }
+            _ = try await write(to: diaries[0], slowing: nodes[2])
+            try await nodes[0].lifecycle.incarnation.remove("c", isForced: false)
+            while await nodes[2].report().notReady?.contains("has removed this node") != true {
+                try #require(nodes[0].membership.view.members.count == 2)
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+
     @Test("A slow member stays if the quorum needs it, or if `lagLimit` allows its lag", arguments: [true, false])
     func stays(isNeeded: Bool) async throws {
         try await DurableCluster.with { cluster in
