@@ -75,6 +75,10 @@ final class MeshLoop: SocketLoop {
             for connection in connections where connection.node != nil { _ = connection.send(.goodbye) }
             // The handles of a program may keep a peer's memory for long, and must not keep its connections.
             for connection in connections { (connection.memory as? any StreamMemory)?.close() }
+            // An unanswered call would go on for seconds, and begin a needless TLS handshake when the network returns.
+            for connection in connections where connection.called != nil && connection.node == nil {
+                (connection.socket as? any StreamSocket)?.abort()
+            }
             sockets.close()
         }
     }
