@@ -71,7 +71,7 @@ final class ClusterEngine: @unchecked Sendable {
             while last != .admitted {
                 try Task.checkCancellation()
                 let members = process.view?.members ?? []
-                let reached = members.filter { process.world.channel(process, with: $0) != nil }
+                let reached = members.filter { member.isConnected(with: $0.incarnation) }
                 let standing = try await member.probation.standing(
                     of: name, after: process.formerIncarnation, among: reached.map(\.incarnation))
                 if standing != last { process.note("has the standing \(standing)") }

@@ -208,6 +208,8 @@ package final class SimulatedMember: @unchecked Sendable {
         if let message = try? ClusterMessage(message.bytes) { exchange.take(message, from: node, nil) }
     }
 
+    func isConnected(with node: UInt64) -> Bool { port.isConnected(with: node) }
+
     package func noteConnected(_ node: UInt64) {
         port.connected.insert(node)
         calls.noteConnected(node)
