@@ -21,6 +21,7 @@ extension NodeSettings {
 
     /// True for the variables of other programs, of Lockstep's build, store and tools, and of a Kubernetes service named `lockstep…`.
     private static func isUnrelated(_ variable: String, _ text: String) -> Bool {
+        if Setting.all.contains(where: { $0.variable == variable }) { return false }
         guard let words = variable.after("LOCKSTEP_")?.split(separator: "_") else { return true }
         let markers: Set<Substring> = [
             "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "SERVE", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP",
