@@ -15,7 +15,10 @@ struct ReadinessTests {
     /// Runs a test with a node that was silent twice, and so is in quarantine for longer than its `joinTimeout`.
     private func withQuarantinedNode(_ body: (TestCluster, Node, LogLines) async throws -> Void) async throws {
         let log = LogLines()
-        let configure: (inout NodeConfiguration) -> Void = { if $0.name == "c" { $0.joinTimeout = .seconds(6) } }
+        let configure: (inout NodeConfiguration) -> Void = {
+            $0.quarantineTime = .seconds(10)
+            if $0.name == "c" { $0.joinTimeout = .seconds(6) }
+        }
         try await withTestCluster(of: 3, durable: true, logger: log.logger, configure: configure) { cluster in
             _ = try await cluster.host("diary") { Diary(actorSystem: $0) }
             try await excludeLast(of: cluster).value
