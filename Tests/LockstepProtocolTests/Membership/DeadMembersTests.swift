@@ -85,6 +85,10 @@ struct DeadMembersTests {
             for memory in memories where memory !== memories[place] {
                 memory.region.store(0, at: layout.slot(1).holding)
             }
+            // All members agree on the silence, so the leader has no dispute to wait for.
+            for index in rows.indices where index != place - 1 {
+                rows[index].write(PeerSet([others[place - 1].peer]).bits, at: layout.suspects)
+            }
             machine.noteBroken(others[place - 1].peer, incarnation: others[place - 1].incarnation)
             wedge(promising: 1)
             return MembershipRow(layout: layout, mirror: memories[0].mirror).slot(1).accepted > 0
