@@ -219,6 +219,17 @@ def slow_node_stays_when_the_quorum_needs_it(cluster, leader, second, third):
 
 
 @scenario
+def slow_node_that_stays_is_reported(cluster, leader, second, third):
+    def is_reported():
+        return any(f'"{third}" slow' in problem["text"] for problem in cluster.status(second)["problems"])
+
+    leader.kill()
+    cluster.wait_until_serving([second, third])
+    with PacedWriters([second]), faults.slow_disk(third):
+        until(is_reported, f"{second} reports that {third} is slow", 30, interval=0.25)
+
+
+@scenario
 def restart_does_not_clear_a_quarantine(cluster, leader, second, third):
     with PacedWriters(third.others), faults.slow_disk(third):
         wait_until_left_out(cluster, third)
@@ -249,6 +260,23 @@ def power_losses_of_a_peer_leave_no_descriptors(cluster, leader, second, third):
         third.start()
         cluster.wait_until_serving(cluster.nodes)
     until(lambda: all(descriptors(node) <= limit for node, limit in limits.items()), f"the descriptors are back within {limits}", 30)
+
+
+@scenario
+def returns_leave_no_descriptors_on_the_demoted_node(cluster, leader, second, third):
+    def descriptors():
+        return len(os.listdir(f"/proc/{third.process.pid}/fd"))
+
+    def demote_and_return():
+        with PacedWriters(third.others), faults.slow_disk(third):
+            wait_until_left_out(cluster, third)
+        cluster.wait_until_serving(cluster.nodes)
+
+    # The program's handles may keep a part of the first incarnation, which is no leak.
+    demote_and_return()
+    limit = descriptors() + 2
+    demote_and_return()
+    until(lambda: descriptors() <= limit, f"{third} has at most {limit} descriptors", 30)
 
 
 def passes(number, name):
