@@ -100,12 +100,12 @@ class Cluster(contextlib.AbstractContextManager):
     Clusters of one script need different numbers. With `has_file_systems`, each node gets an ext4 file system, which a fault can freeze.
     """
 
-    def __init__(self, number=0, has_file_systems=False):
+    def __init__(self, number=0, has_file_systems=False, names="abc"):
         self.name = f"slow{number}"
         self.network = f"10.80.{number}"
         self.folder = MEMORY / self.name
         self.has_file_systems = has_file_systems
-        self.nodes = [Node(self, name, position + 1) for position, name in enumerate("abc")]
+        self.nodes = [Node(self, name, position + 1) for position, name in enumerate(names)]
         self._has_ended = threading.Event()
 
     def __enter__(self):

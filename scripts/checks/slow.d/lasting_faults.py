@@ -54,6 +54,10 @@ def cut_link(node):
     return _dropping(node, "")
 
 
+def cut_between(node, other):
+    return _dropping(node, f"ip saddr {other.address}", f"ip daddr {other.address}")
+
+
 def lossy_link(node, percent=10):
     return _dropping(node, f"numgen random mod 100 < {percent}")
 

@@ -1,0 +1,212 @@
+"""Scenarios in which a slow node meets a second feature. Each argument selects the scenarios whose names contain it."""
+
+import contextlib
+import itertools
+import os
+import shutil
+import subprocess
+import sys
+import time
+import traceback
+
+import lasting_faults as faults
+from cluster import StoreCluster
+from harness import LOCKSTEP, until
+from isolation import isolate
+from load import PacedWriters, repeating
+
+SCENARIOS = {}
+WITNESS = "w"
+
+
+class VariedCluster(StoreCluster):
+    """A store with one node for each letter of `names`, and with further options. The node "w" is a witness."""
+
+    def __init__(self, number, names="abc", options=""):
+        super().__init__(number, names=names)
+        self.options = options.split()
+
+    def command(self, node):
+        return super().command(node) + self.options
+
+    def settings(self, node):
+        role = "witness" if node.name == WITNESS else "member"
+        return super().settings(node) | {"LOCKSTEP_ROLE": role, "LOCKSTEP_QUARANTINE_TIME": "2s"}
+
+    def serves(self, node):
+        return self.is_ready(node) if node.name == WITNESS else super().serves(node)
+
+    def connect(self, node, timeout=5):
+        return super().connect(node, timeout)
+
+    def operate(self, node, line, check=True):
+        """Runs a `lockstep` command on the host of a node, and returns its exit code."""
+        words = ["nsenter", f"--net=/run/netns/{node.host}", LOCKSTEP, *line.split()]
+        result = subprocess.run(words, env=os.environ | self.settings(node), capture_output=True, text=True, timeout=40, check=False)
+        assert result.returncode == 0 or not check, f"`lockstep {line}` has failed: {result.stdout}{result.stderr}"
+        return result.returncode
+
+
+def scenario(**shape):
+    """Registers a function that takes a `VariedCluster` of this shape, and its nodes in the order of their names."""
+    return lambda function: SCENARIOS.update({function.__name__: (function, shape)})
+
+
+@contextlib.contextmanager
+def demoted(node, observer):
+    with faults.slow_disk(node):
+        with PacedWriters([observer]):
+            until(lambda: node not in node.cluster.members(observer), f"{node} is demoted", 12, interval=0.25)
+        yield
+
+
+@contextlib.contextmanager
+def losing_no_write(node):
+    """Writes new keys at a node for a `with` block, and then reads each answered key at all nodes."""
+    answered = []
+    numbers = itertools.count()
+
+    def write():
+        key = f"key-{next(numbers)}"
+        with contextlib.suppress(OSError), contextlib.closing(node.cluster.connect(node)) as client:
+            client.put(key, b"1")
+            answered.append(key)
+
+    with repeating(write, pause=0.02):
+        yield
+    node.cluster.wait_until_serving(node.cluster.nodes, 30)
+    for reader in node.cluster.nodes:
+        count = node.cluster.connect(reader, 20)("EXISTS", *answered)
+        assert count == len(answered), f"{reader} has {count} of {len(answered)} answered keys."
+    print(f"All nodes have the {len(answered)} answered keys.")
+
+
+@scenario(names="abw")
+def witness_behind_a_narrow_link_still_allows_a_failover(cluster, a, b, witness):
+    witness.kill()
+    with faults.narrow_link(witness):
+        witness.start()
+        time.sleep(4)
+        readiness = cluster.readiness(witness)
+        a.kill()
+        until(lambda: cluster.serves(b), f'b serves with the witness, which had said "{readiness}"', 12, interval=0.25)
+
+
+def check_stuck_member_is_left_behind(cluster, stuck):
+    with PacedWriters(stuck.others[:1]) as writers:
+        healthy_rate = writers.measure_rate(1)
+        with faults.large_packets_dropped(stuck):
+            writers.wait_for_speed(healthy_rate, 15)
+
+
+@scenario(names="abw")
+def stuck_member_does_not_stop_a_pair_with_a_witness(cluster, a, b, witness):
+    check_stuck_member_is_left_behind(cluster, b)
+
+
+@scenario(options="--shards 3 --replicas 2")
+def stuck_member_does_not_stop_shards_with_two_replicas(cluster, a, b, c):
+    def writes_all_shards():
+        with contextlib.suppress(OSError), contextlib.closing(cluster.connect(a, 3)) as client:
+            for number in range(20):
+                client.put(f"key-{number}", bytes(2000))
+            return True
+
+    with faults.large_packets_dropped(c):
+        until(writes_all_shards, "a writes to all shards", 15)
+
+
+@scenario()
+def removal_does_not_readmit_a_demoted_node(cluster, a, b, c):
+    with demoted(c, a):
+        until(lambda: "quarantine" in cluster.readiness(c), "c is in quarantine", 10)
+        cluster.operate(a, "remove c")
+        for _ in range(16):
+            assert c not in cluster.members(a), "`lockstep remove c` has made the slow node a member again."
+            time.sleep(0.25)
+
+
+@scenario()
+def backup_of_a_demoted_node_is_not_called_complete(cluster, a, b, c):
+    with demoted(c, a):
+        cluster.connect(a).put("key", b"missed")
+        until(lambda: "probation" in cluster.readiness(c), "c is on probation", 10)
+        code = cluster.operate(c, f"log backup {c.data} --to {cluster.folder}/backup", check=False)
+        assert code != 0, "The backup lacks an answered write, and the command reports success."
+
+
+@scenario()
+def rolling_restart_and_broken_link_pardon_a_demoted_node(cluster, a, b, c):
+    with losing_no_write(b):
+        with demoted(c, b):
+            process = a.process
+            process.terminate()
+            process.wait(30)
+            cluster.wait_until_serving([b], 25)
+            a.start()
+            cluster.wait_until_serving([a], 25)
+        with demoted(c, b), faults.cut_between(a, b):
+            time.sleep(1)
+            until(lambda: cluster.serves(a) or cluster.serves(b), "a or b serves together with c", 30, interval=0.25)
+
+
+@scenario(names="abcde", options="--shards 4 --replicas 3")
+def five_nodes_resize_and_crash_with_a_slow_node(cluster, a, b, c, d, e):
+    with losing_no_write(a):
+        with faults.slow_disk(e):
+            cluster.operate(a, "shards resize store --to 7")
+            until(lambda: e not in cluster.members(a), "e is demoted", 12, interval=0.25)
+        # The short runs end during the recovery.
+        for seconds in [0.9, 1.2, 1.5]:
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            time.sleep(seconds)
+
+
+@scenario(options="--shards 4")
+def backup_during_a_demotion_can_be_restored(cluster, a, b, c):
+    with demoted(c, a), PacedWriters([b]):
+        keys = [f"key-{number}" for number in range(50)]
+        client = cluster.connect(a)
+        for key in keys:
+            client.put(key, b"1")
+        cluster.operate(a, f"log backup {a.data} --to {cluster.folder}/backup")
+    for node in cluster.nodes:
+        node.kill()
+        shutil.rmtree(node.data)
+    cluster.operate(a, f"log restore {cluster.folder}/backup --to {a.data} --cluster {cluster.name} --name a")
+    for node in a.others:
+        cluster.operate(a, f"log prepare {a.data} --name {node} --to {node.data}")
+    for node in cluster.nodes:
+        node.start()
+    cluster.wait_until_serving(cluster.nodes, 20)
+    assert cluster.connect(c)("EXISTS", *keys) == len(keys), "The restored store lacks keys."
+
+
+def passes(number, name):
+    function, shape = SCENARIOS[name]
+    start = time.monotonic()
+    try:
+        with VariedCluster(number, **shape) as cluster:
+            function(cluster, *cluster.nodes)
+    except Exception:
+        print(f"✘ {name} ({time.monotonic() - start:.0f} s)\n{traceback.format_exc()}")
+        return False
+    print(f"✔ {name} ({time.monotonic() - start:.0f} s)")
+    return True
+
+
+def main():
+    names = [name for name in SCENARIOS if any(part in name for part in sys.argv[1:] or [""])]
+    if not names:
+        sys.exit(f"No name matches. The scenarios are: {', '.join(SCENARIOS)}")
+    isolate()
+    results = [passes(number, name) for number, name in enumerate(names)]
+    if not all(results):
+        sys.exit(f"{results.count(False)} of {len(results)} scenarios have failed.")
+
+
+if __name__ == "__main__":
+    main()
