@@ -8,6 +8,21 @@ extension MembershipMachine {
         return detector.awake - wedgedAt >= settings.disputePatience
     }
 
+    /// True in the second timeout of a view change. Nearly all changes end earlier, and a dispute is decided later.
+    var isProbingLinks: Bool {
+        guard let wedgedAt = ballots.wedgedAt else { return false }
+        return (settings.timeout..<2 * settings.timeout).contains(detector.awake - wedgedAt)
+    }
+
+    /// Pushes a part of the row again that fills several packets. A member whose link drops large packets then falls silent to all
+    /// members, and not only to the one member that has sent it large updates.
+    mutating func probeLinks() {
+        guard rules.contains(.arbiter) else { return }
+        let twoJumboFrames = 18_000
+        let range = layout.slot(view.number).report.range.prefix(twoJumboFrames)
+        effects.append(.push([range], to: detector.connected))
+    }
+
     func suspects(of member: MemberRecord) -> PeerSet {
         member == me ? suspects : row(of: member)?.suspects ?? PeerSet()
     }

@@ -170,6 +170,7 @@ package struct MembershipMachine: ~Copyable {
         promise(max(highestPromise, UInt64(leader ?? rank) + 1))
         phase = .wedged
         ballots.wedgedAt = detector.awake
+        if hasLostData { probeLinks() }
     }
 
     /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a
@@ -269,6 +270,7 @@ package struct MembershipMachine: ~Copyable {
         if own.reader.stall != stall { own.write(stall, at: layout.stall) }
         if wallClock != 0 { own.write(wallClock, at: layout.wallClock) }
         leases.noteBeat(beat)
+        if isProbingLinks { probeLinks() }
         for peer in detector.connected {
             let heartbeat = detector.row(at: peer)?.heartbeat ?? 0
             let grantee = grants(peer)
