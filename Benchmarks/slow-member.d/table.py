@@ -116,7 +116,7 @@ def main():
     tasks = [(number, ROWS[row], COLUMNS[column], options.seconds) for number, (row, column) in enumerate(places)]
     cells = dict(zip(places, in_processes(measure, tasks, options.jobs), strict=True))
     etcd_version = run("etcd --version").split()[2]
-    print(f"{time.strftime('%F')}, on {os.cpu_count()} cores, with etcd {etcd_version} and {options.jobs} cells at once:\n")
+    print(f"{time.strftime('%F')}, on {os.cpu_count()} cores and Linux {os.uname().release.partition('-')[0]}, with etcd {etcd_version} and {options.jobs} cells at once:\n")
     print_table(cells, options.rows, options.columns)
     print()
     print_goals(cells)

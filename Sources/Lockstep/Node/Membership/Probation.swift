@@ -238,9 +238,12 @@ package final class Probation: Sendable {
             return .atOnce
         }
         let quarantine = pollers.quarantines.first { $0.node == name }
-        // A node that is fast again lets the cluster demote the member that is slow now.
+        // A node that is fast again lets the cluster demote the member that is slow now. It still serves the shortest
+        // quarantine, because a flapping link passes the probation, and each return stops the groups.
         let hasSlowMember = !pollers.lags.complaints(in: loop.view.number, at: now()).slow.isEmpty
-        if loop.rules.contains(.quarantine), let quarantine, quarantine.remaining > .zero, !hasSlowMember {
+        let served = catalogue.quarantines.timeServed(by: name, at: pollers.clock.nanoseconds)
+        let isReleased = hasSlowMember && served >= limits.quarantine
+        if loop.rules.contains(.quarantine), let quarantine, quarantine.remaining > .zero, !isReleased {
             return .quarantine(quarantine.reason, remainingSeconds: Int(quarantine.remaining.components.seconds) + 1)
         }
         // A process that was only cut off for a moment has proved itself as a member.

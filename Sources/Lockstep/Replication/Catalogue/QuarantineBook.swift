@@ -59,6 +59,12 @@ struct QuarantineBook: Codable, Sendable {
     /// Returns true if an operator has removed a node that was kept out.
     func isRemoved(_ name: String) -> Bool { records[name]?.isRemoved == true }
 
+    /// Returns the nanoseconds since a node's last quarantine began, at a time of the cluster; 0 if the node has had none.
+    func timeServed(by name: String, at time: Int64) -> Int64 {
+        // Clocks that are set back must not prolong a quarantine without a limit.
+        records[name].map { abs(time - $0.began) } ?? 0
+    }
+
     /// Returns the quarantines of the nodes that have not returned, by name.
     ///
     /// - Parameters:
@@ -69,8 +75,7 @@ struct QuarantineBook: Codable, Sendable {
             let length = (1..<record.count).reduce(first) { length, _ in
                 min(2 * length, Quarantine.durationMax.nanoseconds)
             }
-            // Clocks that are set back must not prolong a quarantine without a limit.
-            let served = abs(time - record.began)
+            let served = timeServed(by: name, at: time)
             return Quarantine(node: name, reason: record.reason, remaining: .nanoseconds(max(0, length - served)))
         }
     }
