@@ -122,6 +122,17 @@ def flapping_node_is_kept_out(cluster, leader, second, third):
         assert changes <= 10, f"The flapping node has caused {changes} more view changes."
 
 
+@scenario
+def flapping_node_is_kept_out_beside_a_slow_member(cluster, leader, second, third):
+    with PacedWriters([leader]), faults.flapping_link(third):
+        until(lambda: "quarantine" in cluster.readiness(third), f"{third} is in quarantine", 20)
+        with faults.slow_disk(second):
+            first_view = cluster.view(leader)
+            time.sleep(15)
+            changes = cluster.view(leader) - first_view
+            assert changes <= 10, f"The flapping node has caused {changes} more view changes."
+
+
 def check_slow_joiner(cluster, fault, joiner):
     observer = joiner.others[0]
 
