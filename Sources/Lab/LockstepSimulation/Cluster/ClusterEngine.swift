@@ -38,6 +38,7 @@ final class ClusterEngine: @unchecked Sendable {
                 rules: world.rules, sharesMemory: world.sharesMemory, storage: world.disks?.storage(for: record),
                 lagLimits: world.scenario.lagLimits ?? LagLimits())
             member.hasRejoined = { [unowned world] in world.processes[$0]?.formerIncarnation != nil }
+            if world.movesDirectories { member.nameOfMember = { "\($0.peer.index)#\($0.incarnation)" } }
             return member
         } catch {
             preconditionFailure("a simulation needs a little memory that can be shared: \(error)")

@@ -18,6 +18,9 @@ final class ClusterWorld {
     private let makeWorkload: (ClusterWorld) -> any Workload
     /// The data directories of the nodes; nil if they have none.
     var disks: ClusterDisks?
+    /// True if a node may have had another directory in an earlier cluster. Each process then has a name of its own, because a
+    /// new directory of the same name would replace a voter.
+    var movesDirectories = false
     /// The seeds through which nodes found and find clusters; nil if the world has one cluster, which all nodes know.
     var seeds: ClusterSeeds?
     /// The time before which no link and no node is slow.

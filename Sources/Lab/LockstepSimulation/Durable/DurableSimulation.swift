@@ -225,6 +225,7 @@ private final class DurableRun {
         let world = ClusterWorld(scenario, rules: simulation.rules, random: random, trace: trace) { [setup, book] in
             DurableWorkload($0, setup, book, allowsRefusals: allowsRefusals)
         }
+        world.movesDirectories = true
         world.disks = ClusterDisks(
             directories, damagedPaths: damage.paths, setup, hasFaults: faults.contains(.crash), in: world)
         return world

@@ -25,6 +25,8 @@ package final class SimulatedMember: @unchecked Sendable {
     let probation: Probation
     /// Returns true if an incarnation has followed an excluded incarnation of the same process.
     var hasRejoined: (UInt64) -> Bool = { _ in false }
+    /// Returns the name that a member has in views.
+    var nameOfMember: (MemberRecord) -> String = { SimulatedMember.name(of: $0.peer) }
     private let rules: Rules
     /// The host of all nodes, if they share their memory.
     private let host: HostIdentity
@@ -228,7 +230,7 @@ package final class SimulatedMember: @unchecked Sendable {
     ///
     /// - Parameter hasCatalogue: False if the node came later than other members, which have to give it the groups.
     package func begin(_ view: MembershipView, on fabric: any Fabric, hasCatalogue: Bool) {
-        let view = View(simulated: view, me: me, on: host, hasRejoined: hasRejoined)
+        let view = View(simulated: view, me: me, on: host, name: nameOfMember, hasRejoined: hasRejoined)
         present.view = view
         keep(only: view)
         let catalogue = Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: Self.logger)
@@ -255,7 +257,9 @@ package final class SimulatedMember: @unchecked Sendable {
         _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ hasCatalogue: Bool) -> Void
     ) {
-        let view = View(simulated: installation.view, me: me, on: host, after: installation, hasRejoined: hasRejoined)
+        let view = View(
+            simulated: installation.view, me: me, on: host, after: installation, name: nameOfMember,
+            hasRejoined: hasRejoined)
         keep(only: view)
         pollers.install(view, installation, connect: connect) {
             [present, orders = clients?.loop.sockets.orders] isWhole in
@@ -417,6 +421,7 @@ extension View {
     init(
         simulated view: MembershipView, me: MemberRecord, on host: HostIdentity,
         after installation: Installation? = nil,
+        name: @escaping (MemberRecord) -> String = { SimulatedMember.name(of: $0.peer) },
         hasRejoined: @escaping (UInt64) -> Bool = { _ in false }
     ) {
         func members(_ records: [MemberRecord], of view: MembershipView) -> [Member] {
@@ -425,7 +430,7 @@ extension View {
                 traits.host = host
                 traits.hasRejoined = hasRejoined(record.incarnation)
                 return Member(
-                    name: SimulatedMember.name(of: record.peer), rank: view.rank(of: record) ?? 0,
+                    name: name(record), rank: view.rank(of: record) ?? 0,
                     incarnation: record.incarnation, processID: 0,
                     traits: traits,
                     regionSize: SimulatedMember.regionSize, peer: record.peer,
