@@ -2,7 +2,8 @@ import LockstepFabric
 
 /// One member's opinion on the speed of the members of its view. A complaint alone changes no view.
 package struct Complaints: Hashable, Sendable {
-    /// The members whose progress this member has measured lately, because they share a busy group with it.
+    /// The members that this member can judge: those that it finds slow, and those that it has measured lately and that have no group
+    /// without it.
     package var observed: PeerSet
     /// The observed members that delay the others.
     package var slow: PeerSet

@@ -411,6 +411,9 @@ struct CatalogueEntry: Codable, Sendable {
             group: shardID, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
     }
 
+    /// True if the group is new, and does not serve yet.
+    var isBeingCreated: Bool { durable?.isBeingCreated ?? (stage == .waiting) }
+
     /// The members without which the group does not begin.
     func missing(in view: View) -> [View.Member] {
         view.members.filter { $0.role.hosts && hosts[$0.incarnation] == nil }

@@ -257,7 +257,21 @@ package struct CatalogueState: Codable, Sendable {
         let isSlownessEnough = hasDurableGroups && member.role.hosts && !needsMembers(in: view, expected: expected)
         guard isStuck || isSlownessEnough else { return false }
         let rest = view.members.count { $0 != member && !leaving.contains($0.incarnation) }
-        return 2 * rest > expected && groups.values.allSatisfy { $0.canSpare(member, isStuck: isStuck, in: view) }
+        guard 2 * rest > expected else { return false }
+        return groups.values.allSatisfy { entry in
+            // A group that a rollout adds begins only with the last upgrade, whether or not the member stays until then.
+            let isBeingAdded = entry.isBeingCreated && entry.isInRollout(in: view, complete: complete)
+            return isBeingAdded || entry.canSpare(member, isStuck: isStuck, in: view)
+        }
+    }
+
+    /// Returns the members that have a replica of a group of which this node has none.
+    func membersWithOtherGroups(in view: View) -> PeerSet {
+        var members = PeerSet()
+        for entry in groups.values where !entry.isReplica(view.me) {
+            for member in view.members where entry.isReplica(member) { members.insert(member.peer) }
+        }
+        return members
     }
 
     /// Returns true if any node is admitted at once, however slow it is: the pardon.
@@ -338,6 +352,9 @@ package struct CatalogueState: Codable, Sendable {
 
     /// True if a group has been active.
     package func hasBegun(_ group: GroupID) -> Bool { groups[group.name].map { $0.stage != .waiting } ?? false }
+
+    /// Returns true if a group is new to the cluster, and does not serve yet.
+    func isBeingCreated(_ group: GroupID) -> Bool { groups[group.name]?.isBeingCreated ?? true }
 
     /// Returns the number of members that have the state of an active group.
     func replicaCount(of group: GroupID) -> Int {

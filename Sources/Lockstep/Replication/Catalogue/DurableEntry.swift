@@ -371,6 +371,9 @@ package struct DurableEntry: Codable, Sendable {
         }
     }
 
+    /// True if no host has brought a history, and the first holder set is not established yet.
+    var isBeingCreated: Bool { memberWithHistory == nil && (vote.sets.isEmpty || firstVotes > 0) }
+
     /// The number of further directories that must record the first holder set, so that every later majority knows of it.
     private var lackingFirstVotes: Int { acceptsLoss ? 0 : max(0, firstVotes - voted.count) }
 
@@ -394,7 +397,12 @@ package struct DurableEntry: Codable, Sendable {
     var suspension: String? {
         let awaited = awaited
         guard !awaited.isEmpty else { return stage == .catchingUp ? "its replicas catch up" : nil }
-        let wait = "it waits for the data directories of \(awaited.joined(separator: ", ")); start those nodes"
+        let names = awaited.joined(separator: ", ")
+        // The holders of the last set are members, so the operator has no node to start.
+        if hasQuorumOfHolders, !awaitedVoters.isEmpty {
+            return "it waits until the disks of \(names) have recorded its holders"
+        }
+        let wait = "it waits for the data directories of \(names); start those nodes"
         guard stage == .catchingUp else { return "\(wait). Only if they are lost for good, see `lockstep log recover`" }
         return """
             it needs replicas on a majority of its voters, so \(wait). If they have ended for good, use `lockstep remove`. \

@@ -29,6 +29,8 @@ final class DelayMeter {
     private var watches: [Key: LagWatch] = [:]
     private var tally: DelayTally
     private var observed = PeerSet()
+    /// The members that have a replica of a group of which this node has none, and the time at which that set is computed again.
+    private var partlyHidden = (members: PeerSet(), expiry: Int64.min)
     private var nextVerdict = Int64.min
     /// The time by which this poller has lately been late itself.
     private let ownDelay = RecentPeak()
@@ -57,6 +59,7 @@ final class DelayMeter {
     func endView() {
         watches = [:]
         observed = PeerSet()
+        partlyHidden.expiry = .min
     }
 
     /// Reads the counters of the watched shards, and from time to time publishes the complaints.
@@ -133,7 +136,12 @@ final class DelayMeter {
     }
 
     private func complaints(of loop: PollerLoop, at now: Int64) -> Complaints {
-        var complaints = Complaints(observed: exchange(&observed, with: PeerSet()))
+        // The set takes a pass over all groups. It changes within a view only when a group begins.
+        if now >= partlyHidden.expiry {
+            partlyHidden = (loop.catalogue.state.membersWithOtherGroups(in: loop.view), now + limits.standstill)
+        }
+        // A member may be slow in a group that this node does not see, so this node must not outvote the replicas of that group.
+        var complaints = Complaints(observed: exchange(&observed, with: PeerSet()).subtracting(partlyHidden.members))
         let faults = tally.faults(at: now)
         for member in loop.view.members {
             guard let fault = faults[member.incarnation] else { continue }

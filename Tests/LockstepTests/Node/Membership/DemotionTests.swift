@@ -41,6 +41,20 @@ struct DemotionTests {
         }
     }
 
+    @Test("A slow member is demoted although only its release has a new durable group")
+    func duringRollout() async throws {
+        try await DurableCluster.with { cluster in
+            let (nodes, diaries) = try await start(cluster) { $0.quarantineTime = .seconds(600) }
+            _ = try await nodes[2].host("added", options: DurableCluster.options) { Diary(actorSystem: $0) }
+            for node in nodes { node.lifecycle.incarnation.hosting.noteRunning() }
+            while await !nodes[2].report().groups.contains(where: \.waitsForRollout) {
+                try await Task.sleep(for: .milliseconds(20))
+            }
+            _ = try await write(to: diaries[0], slowing: nodes[2], upTo: 40)
+            #expect(nodes[2].membership.ended.isAnswered)
+        }
+    }
+
     @Test("A restart does not end a quarantine, and the loss of another member does")
     func pardon() async throws {
         try await DurableCluster.with { cluster in
