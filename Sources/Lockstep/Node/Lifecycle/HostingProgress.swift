@@ -49,9 +49,13 @@ final class HostingProgress: Sendable {
         }
     }
 
-    /// The reason why the node is not ready, if it may still host a group that the cluster or its data directory has.
-    var obstacle: String? {
-        let groups = catalogue.latest.map(awaitedGroups) ?? []
+    /// Returns the reason why the node is not ready, if it may still host a group that the cluster or its data directory has.
+    ///
+    /// - Parameter excusingNewGroups: True if a group does not count that other members have only begun to create.
+    func obstacle(excusingNewGroups: Bool) -> String? {
+        guard let reading = catalogue.latest else { return nil }
+        var groups = awaitedGroups(reading)
+        if excusingNewGroups { groups.removeAll { reading.state.isBeingCreated(GroupID($0)) } }
         guard let group = groups.first, !isComplete(without: groups) else { return nil }
         if let failed = state.withLock({ $0.failed.intersection(groups).min() }) {
             return "The node has failed to host the group \"\(failed)\": see the error that `node.host` threw."

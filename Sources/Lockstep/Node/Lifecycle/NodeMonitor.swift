@@ -66,7 +66,7 @@ package actor NodeMonitor {
         }
     }
 
-    /// The reason why the members do not admit this node yet: its quarantine, or its failed probation.
+    /// The reason why the members do not admit this node yet: its quarantine, its failed probation, or a member that it does not reach.
     nonisolated var keptOut: String? { subject.withLock { $0.progress?.keptOut } }
 
     nonisolated func follow(_ incarnation: Incarnation) {
@@ -102,7 +102,12 @@ package actor NodeMonitor {
         if let failure = subject.joinFailure {
             return (.joining, "\(ending.message) The last attempt has failed: \(failure)")
         }
-        return (.joining, subject.progress?.keptOut ?? ending.message)
+        if let keptOut = subject.progress?.keptOut { return (.joining, keptOut) }
+        guard let seeds = subject.progress?.missingSeeds, !seeds.isEmpty else { return (.joining, ending.message) }
+        // The other members may run, so the advice for lost nodes would be dangerous here.
+        let advice =
+            "It does not reach the seeds \(seeds.joined(separator: ", ")). Check those nodes, the network and the MTU."
+        return (.joining, "\(ending.message) \(advice)")
     }
 
     // MARK: - Reports
@@ -161,7 +166,7 @@ package actor NodeMonitor {
 extension Incarnation {
     fileprivate func read(into report: inout NodeReport) async {
         // Before the survey, which would miss a group that is hosted meanwhile.
-        let hostingObstacle = hosting.obstacle
+        let hostingObstacle = hosting.obstacle(excusingNewGroups: survey.wasReady)
         await survey.read(registry, into: &report)
         let (view, region) = (membership.view, membership.resources.region)
         report.view = view.number
@@ -185,6 +190,7 @@ extension Incarnation {
         report.mirror = mirrorService.withLock(\.self)?.status
         report.obstacle = report.obstacle ?? report.mirror?.refusal ?? hostingObstacle
         if report.obstacle == nil { report.obstacle = registry.pollers.log?.stall }
+        if report.notReady == nil { survey.noteReady() }
         if case .tls(let credentials)? = membership.rendezvous.network?.endpoint.caller.security {
             report.certificateExpiry = credentials.validUntil
         }

@@ -46,8 +46,9 @@ public struct GroupReport: Sendable {
     public internal(set) var reason: String?
     /// True if the group cannot serve because a member runs a release without it. Only further restarts change that.
     var waitsForRollout = false
-    /// The vote on new holders that interrupts this node's service: its view, and the time of the first reading that found the vote.
-    var vote: (view: UInt64, since: Int64)?
+    /// The step for which the group waits on all members alike, which is a vote on new holders or the group's creation: the view of
+    /// the step, and the time of the first reading that found the step.
+    var commonPause: (view: UInt64, since: Int64)?
     /// The time for which the group's thread has left a question unanswered. The other values are that old.
     public internal(set) var busySeconds = 0.0
     /// The members that hold a replica.
@@ -63,15 +64,15 @@ public struct GroupReport: Sendable {
     /// The group's log; nil if the group is in memory.
     public internal(set) var log: Log?
 
-    /// Records the view in which the group votes on new holders; nil if the group does not vote.
-    mutating func noteVote(in view: UInt64?, at time: Int64) {
-        if view != vote?.view { vote = view.map { (view: $0, since: time) } }
+    /// Records the view in which the group waits on all members alike; nil if the group does not.
+    mutating func noteCommonPause(in view: UInt64?, at time: Int64) {
+        if view != commonPause?.view { commonPause = view.map { (view: $0, since: time) } }
     }
 
-    /// Returns true if the group is suspended only by a recent vote, as whenever a member joins or leaves.
-    func isInShortVote(at time: Int64) -> Bool {
-        guard state == .suspended, let vote else { return false }
-        return time - vote.since < NodeReport.commonPauseMax.nanoseconds
+    /// Returns true if the group waits only for a recent vote or for its recent creation.
+    func isInCommonPause(at time: Int64) -> Bool {
+        guard let commonPause else { return false }
+        return time - commonPause.since < NodeReport.commonPauseMax.nanoseconds
     }
 
     /// The reason why the group keeps its node from being ready.

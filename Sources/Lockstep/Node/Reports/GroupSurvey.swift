@@ -68,6 +68,12 @@ final class GroupSurvey: Sendable {
     }
 
     private let state = Mutex(State())
+    private let hasFoundReady = Atomic(false)
+
+    /// True if a report has found the node ready. From then on, the creation of another group does not make the node unready at once.
+    var wasReady: Bool { hasFoundReady.load(ordering: .relaxed) }
+
+    func noteReady() { hasFoundReady.store(true, ordering: .relaxed) }
 
     /// The cluster's groups at the last reading; nil if the first poller has never answered.
     var catalogue: CatalogueState? { state.withLock { $0.catalogue } }
@@ -163,7 +169,10 @@ final class GroupSurvey: Sendable {
             groupState == .suspended
             && catalogue.isInterruptedByVote(
                 engine.value.group, in: loop.view, isLive: engine.value.durable?.isLive == true)
-        let voteView = isVoting ? loop.view.number : nil
+        let isBeingAdded =
+            [.waiting, .recovering, .suspended].contains(groupState) && wasReady
+            && catalogue.isBeingCreated(engine.value.group)
+        let pauseView = isVoting || isBeingAdded ? loop.view.number : nil
         let delayedBy = engine.value.isActive && !engine.value.hasFailed ? engine.value.slowMembers(at: now()) : []
         let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
         let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
@@ -175,7 +184,7 @@ final class GroupSurvey: Sendable {
             state.fresh.append(shard)
             if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
             state.groups[shard]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
-            state.groups[shard]?.noteVote(in: voteView, at: now())
+            state.groups[shard]?.noteCommonPause(in: pauseView, at: now())
             if !delayedBy.isEmpty { state.delayed.append(shard) }
             state.pollers[poller.index].resources.keepFullest(early, of: name)
             state.pollers[poller.index].resources.keepFullest(backlog, of: name)

@@ -120,7 +120,7 @@ struct Diagnosis {
         if let obstacle = group.obstacle {
             let passes =
                 [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout
-                || group.isInShortVote(at: time)
+                || group.isInCommonPause(at: time)
             add(
                 passes ? .warning : .failure, .group, obstacle,
                 "`lockstep status` shows its replicas and their progress.")

@@ -36,8 +36,8 @@ public struct NodeReport: Sendable {
         public internal(set) var spareBytes = 0
     }
 
-    /// The time for which a node stays ready during a view change or a vote. All members pause together then, so callers have no better
-    /// node to go to.
+    /// The time for which a node stays ready during a view change, a vote or the creation of a group. All members pause together then,
+    /// so callers have no better node to go to.
     static let commonPauseMax = Duration.seconds(5)
 
     /// The name of the cluster.
@@ -56,7 +56,7 @@ public struct NodeReport: Sendable {
     var obstacle: String?
     /// A port for clients that the node has closed in an outage, and has not opened again.
     var closedPort: NodeAddress?
-    /// True while this node is in quarantine, or has failed its probation. ``notReady`` has the reason.
+    /// True while this node is in quarantine, has failed its probation, or does not reach a member to join. ``notReady`` has the reason.
     public internal(set) var isKeptOut = false
     /// The other nodes that were put in quarantine, and have not returned.
     public internal(set) var quarantines: [Quarantine] = []
@@ -108,7 +108,7 @@ public struct NodeReport: Sendable {
     public var notReady: String? {
         if let obstacle { return obstacle }
         if let poller = pollers.firstIndex(where: \.isStuck) { return "Poller \(poller) does not answer." }
-        let group = groups.first { !$0.state.isReady && !$0.waitsForRollout && !$0.isInShortVote(at: takenAt) }
+        let group = groups.first { !$0.state.isReady && !$0.waitsForRollout && !$0.isInCommonPause(at: takenAt) }
         return group?.obstacle ?? closedPort.map { "The port \($0) is not open again yet." }
     }
 

@@ -57,17 +57,33 @@ struct ReadinessTests {
         }
     }
 
+    @Test("Ready nodes stay ready while they begin to create another group, which their other groups do not wait for")
+    func newGroup() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await cluster.start("abc")
+            for node in nodes {
+                _ = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+            }
+            for node in nodes {
+                while await node.report().notReady != nil { try await Task.sleep(for: .milliseconds(20)) }
+            }
+            _ = try await nodes[0].host("added", options: DurableCluster.options) { Diary(actorSystem: $0) }
+            // A busy machine may delay the answer of a poller, so only the new group must not be the reason.
+            for node in nodes { #expect(await node.report().notReady?.contains("added") != true) }
+        }
+    }
+
     @Test("A node stays ready in the first seconds of each vote on new holders, and in no other suspension")
     func vote() {
         var report = NodeReport(cluster: "shop", node: "a")
         report.groups = [GroupReport(name: "stock", poller: 0, state: .suspended)]
         #expect(report.notReady != nil)
-        report.groups[0].noteVote(in: 7, at: report.takenAt)
+        report.groups[0].noteCommonPause(in: 7, at: report.takenAt)
         #expect(report.notReady == nil)
         report.takenAt += NodeReport.commonPauseMax.nanoseconds
-        report.groups[0].noteVote(in: 7, at: report.takenAt)
+        report.groups[0].noteCommonPause(in: 7, at: report.takenAt)
         #expect(report.notReady != nil)
-        report.groups[0].noteVote(in: 8, at: report.takenAt)
+        report.groups[0].noteCommonPause(in: 8, at: report.takenAt)
         #expect(report.notReady == nil)
     }
 }
