@@ -34,7 +34,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is in quarantine, or fails its probation. /health/ready says why."
+          summary: "{{ $labels.instance }} is in quarantine, fails its probation, or does not reach a member. /health/ready says why."
           reason: A first quarantine takes ten seconds. After a minute the fault has lasted or has come back.
       - alert: LockstepSlowMemberStays
         expr: lockstep_slow_members > 0

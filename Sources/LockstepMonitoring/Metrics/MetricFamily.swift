@@ -118,7 +118,9 @@ extension NodeReport {
             single(
                 "lockstep_returns_total", "The excluded members that have joined again.", Double(exclusions.returns)),
             single(
-                "lockstep_kept_out", "1 if this node is in quarantine, or has failed its probation.", isKeptOut ? 1 : 0),
+                "lockstep_kept_out",
+                "1 if this node is in quarantine, has failed its probation, or does not reach a member to join.",
+                isKeptOut ? 1 : 0),
             single(
                 "lockstep_quarantined_nodes", "The other nodes that have not returned from a quarantine.",
                 Double(quarantines.count)),

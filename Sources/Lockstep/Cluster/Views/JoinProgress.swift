@@ -11,7 +11,7 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
     /// The names of the present nodes that are still members of a view that has lost its majority. No new cluster begins
     /// until they have left that view.
     public internal(set) var withoutMajority: [String] = []
-    /// The reason why a running cluster does not admit the node yet: a quarantine, or a slow disk or link. Nil at other times.
+    /// The reason why a running cluster does not admit the node yet: a quarantine, or a bad disk or link. Nil at other times.
     public internal(set) var keptOut: String?
 
     /// Such as `1 of 3 nodes here (a). Durable groups wait for b, c: …`.
@@ -25,7 +25,7 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
     var advice: [String] {
         let seeds = """
             More than half of the seeds must answer, and \(missingSeeds.joined(separator: ", ")) do not: start those \
-            nodes, or repair the network. Only if they are lost for good, take them out of `seeds` on all nodes.
+            nodes, or repair the network, including its MTU. Only if they are lost for good, take them out of `seeds` on all nodes.
             """
         let members = """
             The nodes \(withoutMajority.joined(separator: ", ")) are in a view that has no majority. With durable groups \

@@ -18,6 +18,8 @@ struct Candidacy {
     private static let looksPerQuestion = 25
     /// The time between two warnings of a node that is kept out.
     private static let warningInterval = Duration.seconds(15)
+    /// The time after which a node names the members that it does not reach. A dead member is out of the view by then.
+    private static let reachTime = Duration.seconds(3)
 
     private typealias TryAgain = Rendezvous.TryAgain
 
@@ -32,7 +34,10 @@ struct Candidacy {
         defer { if reported != nil { report(nil) } }
         while true {
             let reached = reachMembers()
-            switch try await probation.standing(of: mesh.own.name, after: former, among: reached) {
+            let witnesses = Set(reached.filter { !$0.traits.role.hosts }.map(\.id))
+            let standing = try await probation.standing(
+                of: mesh.own.name, after: former, among: reached.map(\.id), witnesses: witnesses)
+            switch standing {
             case .admitted:
                 return
             case .keptOut(let reason):
@@ -40,7 +45,7 @@ struct Candidacy {
                 if exchange(&reported, with: reason) != reason { report(reason) }
                 guard now() >= nextWarning else { break }
                 nextWarning = Self.warningInterval.deadline
-                logger.warning("the members keep this node out", metadata: ["reason": "\(reason)"])
+                warn(of: reason, logger)
             case .unknown:
                 break
             }
@@ -48,15 +53,15 @@ struct Candidacy {
         }
     }
 
-    /// Asks for the present view, and returns the incarnations of the members that are connected.
-    private func reachMembers() -> [UInt64] {
+    /// Asks for the present view, and returns the members that are connected.
+    private func reachMembers() -> [MeshNode] {
         // A malformed record has no address, so the join fails at its deadline.
         let nodes = inbox.told?.members.compactMap { try? $0.node } ?? members
-        var reached: [UInt64] = []
+        var reached: [MeshNode] = []
         for node in nodes {
-            if inbox.mirror(of: node.id) == nil { mesh.connect(to: node) } else { reached.append(node.id) }
+            if inbox.mirror(of: node.id) == nil { mesh.connect(to: node) } else { reached.append(node) }
         }
-        ask(reached)
+        ask(reached.map(\.id))
         return reached
     }
 
@@ -83,7 +88,14 @@ struct Candidacy {
     }
 
     /// Follows the views until this node is in one.
-    func follow(_ view: MembershipView, as membership: Membership) async throws {
+    ///
+    /// - Parameter report: Called with the reason if this node does not reach some members, and with nil when that ends.
+    func follow(_ view: MembershipView, as membership: Membership, logger: Logger, report: (String?) -> Void)
+        async throws
+    {
+        var obstacle: String?
+        var nextWarning = Self.reachTime.deadline
+        defer { if obstacle != nil { report(nil) } }
         var followed: Set<UInt64> = []
         var asked: Set<UInt64> = []
         var isReady = false
@@ -113,12 +125,32 @@ struct Candidacy {
             if !isReady, current.members.allSatisfy({ followed.contains($0.incarnation) }) {
                 isReady = true
                 membership.tell { $0.machine.noteReady() }
+                if obstacle.take() != nil { report(nil) }
+            }
+            if !isReady, now() >= nextWarning {
+                nextWarning = Self.warningInterval.deadline
+                let reason = describe(unreached: current.members.filter { !followed.contains($0.incarnation) })
+                obstacle = reason
+                report(reason)
+                warn(of: reason, logger)
             }
             // Members that have joined meanwhile have to know this node too.
             if asks { ask(current.members.map(\.incarnation)) }
             looks += 1
-            try await rest()
+            try await rest(keptOut: obstacle)
         }
+    }
+
+    private func describe(unreached members: [MemberRecord]) -> String {
+        let names = members.map { "\"\($0.name)\"" }.joined(separator: ", ")
+        return """
+            This node does not reach \(names), and must reach every member to join. Check the network, the firewall and the \
+            MTU between these hosts.
+            """
+    }
+
+    private func warn(of reason: String, _ logger: Logger) {
+        logger.warning("the members keep this node out", metadata: ["reason": "\(reason)"])
     }
 
     /// The error for a member that has answered under this node's name, and so lives. A former incarnation that has died answers

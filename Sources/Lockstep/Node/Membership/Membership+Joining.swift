@@ -29,17 +29,18 @@ extension Membership {
                 membership = try start(view.members[rank], in: view)
             case .candidate(_, let members):
                 let candidacy = Candidacy(inbox: inbox, rendezvous: rendezvous, members: members, deadline: deadline)
-                try await candidacy.pass(probation, after: feed?.current.me.incarnation, logger: logger) { reason in
+                func report(_ reason: String?) {
                     var progress = JoinProgress(
                         present: members.map(\.name) + [configuration.name], expected: configuration.expecting,
                         missing: [])
                     progress.keptOut = reason
                     founding.report(progress)
                 }
+                try await candidacy.pass(probation, after: feed?.current.me.incarnation, logger: logger, report: report)
                 let (me, view) = try await candidacy.begin()
                 membership = try start(me, in: view)
                 do {
-                    try await candidacy.follow(view, as: membership)
+                    try await candidacy.follow(view, as: membership, logger: logger, report: report)
                 } catch {
                     await membership.failJoining(error)
                 }

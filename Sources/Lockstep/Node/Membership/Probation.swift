@@ -54,8 +54,14 @@ package final class Probation: Sendable {
 
     /// Asks some members whether this node may join. Unless it may, the call takes a moment, so that it can be repeated at once.
     ///
-    /// - Parameter former: The last incarnation of this process, if it has been a member.
-    package func standing(of name: String, after former: UInt64?, among members: [UInt64]) async throws -> Standing {
+    /// - Parameters:
+    ///   - name: The name of this node.
+    ///   - former: The last incarnation of this process, if it has been a member.
+    ///   - members: The members that this node reaches.
+    ///   - witnesses: The members that set no pace, because no update waits for them.
+    package func standing(of name: String, after former: UInt64?, among members: [UInt64], witnesses: Set<UInt64> = [])
+        async throws -> Standing
+    {
         let question = ProbationMessage.Body.askTerms(name: name, former: former)
         var terms = AdmissionTerms.undecided
         if case .terms(let told)? = await ask(question, of: members, within: trialTime * 4) { terms = told }
@@ -75,7 +81,13 @@ package final class Probation: Sendable {
             try await sleep(for: pollInterval)
             return .keptOut("An operator has removed this node. End its process.")
         case .probation(let margin):
-            await awaitTrial(among: members, margin: margin)
+            let hosts = members.filter { !witnesses.contains($0) }
+            // The trial begins as soon as the node reaches a member with replicas.
+            guard !hosts.isEmpty else {
+                try await sleep(for: pollInterval)
+                return .unknown
+            }
+            await awaitTrial(among: hosts, margin: margin)
             return state.withLock(\.result)
         }
     }
@@ -102,8 +114,14 @@ package final class Probation: Sendable {
             try await sleep(for: patience * 3)
             state.withLock { $0.result = .keptOut("This node is on probation, and a sync hangs. Check its disk.") }
         }
-        let own = await measure(to: members)
-        alarm.cancel()
+        let own: NodeSpeed
+        do {
+            defer { alarm.cancel() }
+            own = try await measure(to: members)
+        } catch {
+            // The node would fail at its first write, and each of its starts would stop the groups for some view changes.
+            return .keptOut("This node is on probation, and a write to its disk has failed: \(error)")
+        }
         guard max(own.sync ?? 0, own.echo ?? 0) > margin else { return .admitted }
         let theirs = await forEach(members) { member -> NodeSpeed? in
             let answer = await self.ask(.askSpeed, of: [member], within: self.patience * 4)
@@ -131,31 +149,35 @@ package final class Probation: Sendable {
 
     // MARK: - Trials
 
-    private func measure(to members: [UInt64]) async -> NodeSpeed {
-        let sync = await timeSyncs()
+    /// Times the syncs and the echoes. Throws the error of a disk that fails, as when it is full.
+    private func measure(to members: [UInt64]) async throws -> NodeSpeed {
+        let sync = try await timeSyncs()
         let echoes = await forEach(members) { await self.timeEchoes(of: $0) }
         return NodeSpeed(sync: sync, echo: echoes.max())
     }
 
-    private func timeSyncs() async -> Int64? {
+    private func timeSyncs() async throws -> Int64? {
         guard let disk = pollers.log?.store.disk else { return nil }
         let limit = trialTime.nanoseconds
         let reply = PendingReply(onCancel: .ends)
         BlockingThread.run(named: "lockstep-disk") {
-            // A disk that fails is not slow. The log reports that failure when it is written.
-            let mean = try? disk.withTrialWrite { write in
-                let start = now()
-                var count: Int64 = 0
-                repeat {
-                    try write()
-                    count += 1
-                } while count < Self.rounds && now() - start < limit
-                return (now() - start) / count
+            do {
+                let mean = try disk.withTrialWrite { write in
+                    let start = now()
+                    var count: Int64 = 0
+                    repeat {
+                        try write()
+                        count += 1
+                    } while count < Self.rounds && now() - start < limit
+                    return (now() - start) / count
+                }
+                reply.succeed(mean)
+            } catch {
+                reply.fail(error)
             }
-            reply.succeed(mean ?? 0)
         }
         // No caller waits for a trial without a deadline of its own. A timeout here would leave one blocked thread for each trial.
-        return try? await reply.value(as: Int64.self)
+        return try await reply.value(as: Int64.self)
     }
 
     private func timeEchoes(of member: UInt64) async -> Int64 {
@@ -260,7 +282,9 @@ package final class Probation: Sendable {
         }
         guard isFirst else { return }
         Task {
-            let speed = await measure(to: view.members.filter { $0 != view.me }.map(\.incarnation))
+            let others = view.members.filter { $0 != view.me && $0.role.hosts }.map(\.incarnation)
+            // A member whose disk fails sets no pace. Its log reports the failure.
+            let speed = (try? await measure(to: others)) ?? NodeSpeed(sync: nil, echo: nil)
             for asker in state.withLock({ exchange(&$0.askers, with: []) }) {
                 send(.speed(speed), as: asker.number, to: asker.node)
             }
