@@ -15,7 +15,14 @@ final class NameLookup: Resolver, Sendable {
     /// The connections that wait for each lookup in flight.
     private static let waiting = Mutex<[NodeAddress: [EventLoopPromise<[SocketAddress]>]]>([:])
 
-    /// The addresses of the name; none if it is unknown.
+    /// The last answer for each name. A node connects anew after each exclusion, and must return during an outage of the DNS too.
+    private static let known = Mutex<[NodeAddress: [SocketAddress]]>([:])
+    /// The most answers that are kept. The names of nodes that were replaced would pile up.
+    private static let knownMax = 1024
+    /// The time after which a connection takes the last answer. The lookup goes on, and serves the next connection.
+    private static let patience = TimeAmount.milliseconds(250)
+
+    /// The addresses of the name; none if the name has never been resolved.
     let addresses: EventLoopFuture<[SocketAddress]>
 
     /// Starts a lookup, or joins the lookup of the same address that is in flight.
@@ -29,14 +36,28 @@ final class NameLookup: Resolver, Sendable {
         }
         let promise = loop.makePromise(of: [SocketAddress].self)
         addresses = promise.futureResult
+        if let former = Self.known.withLock({ $0[address] }) {
+            let alarm = loop.scheduleTask(in: Self.patience) { promise.succeed(former) }
+            addresses.whenComplete { _ in alarm.cancel() }
+        }
         let isFirst = Self.waiting.withLock { waiting in
             waiting[address, default: []].append(promise)
             return waiting[address]?.count == 1
         }
         guard isFirst else { return }
         DispatchQueue(label: "lockstep-lookup").async {
-            let found = resolve(address)
+            let found = Self.remember(resolve(address), for: address)
             for promise in Self.waiting.withLock({ $0.removeValue(forKey: address) }) ?? [] { promise.succeed(found) }
+        }
+    }
+
+    /// Keeps an answer and returns it. Returns the last answer instead if the lookup has failed.
+    private static func remember(_ answer: [SocketAddress], for address: NodeAddress) -> [SocketAddress] {
+        known.withLock { known in
+            guard !answer.isEmpty else { return known[address] ?? [] }
+            if known[address] == nil, known.count == knownMax { known.remove(at: known.startIndex) }
+            known[address] = answer
+            return answer
         }
     }
 

@@ -102,14 +102,21 @@ extension ServerBootstrap {
 
     /// Binds, with retries: this node's previous incarnation may be about to free the port.
     private func bindPatiently(to address: NodeAddress) async throws -> any Channel {
+        let lookup = NameLookup(address, on: MultiThreadedEventLoopGroup.singleton.next())
+        let found = try await lookup.addresses.get().first
+        func bindOnce() async throws -> any Channel {
+            // For an unknown name, this call throws the resolver's error.
+            guard let found else { return try await bind(host: address.host, port: address.port).get() }
+            return try await bind(to: found).get()
+        }
         for _ in 0..<20 {
             do {
-                return try await bind(host: address.host, port: address.port).get()
+                return try await bindOnce()
             } catch let error as IOError where error.errnoCode == EADDRINUSE {
                 try await Task.sleep(for: .milliseconds(50))
             }
         }
-        return try await bind(host: address.host, port: address.port).get()
+        return try await bindOnce()
     }
 }
 

@@ -158,6 +158,28 @@ struct FoundingTests {
         #expect(count == 1)
     }
 
+    @Test("A name keeps its last address while the DNS fails or hangs, and gets its new address afterwards")
+    func outageOfDNS() async throws {
+        func lookUp(_ resolve: @escaping NameLookup.Resolve) async throws -> [String?] {
+            let loop = MultiThreadedEventLoopGroup.singleton.next()
+            let lookup = NameLookup(NodeAddress("moving.invalid", port: 1), on: loop, resolve: resolve)
+            return try await lookup.addresses.get().map(\.ipAddress)
+        }
+        let first = try SocketAddress(ipAddress: "192.0.2.1", port: 1)
+        let second = try SocketAddress(ipAddress: "192.0.2.2", port: 1)
+        #expect(try await lookUp { _ in [first] } == ["192.0.2.1"])
+        #expect(try await lookUp { _ in [] } == ["192.0.2.1"])
+
+        let latch = DispatchSemaphore(value: 0)
+        let duringHang = try await lookUp { _ in
+            latch.wait()
+            return []
+        }
+        #expect(duringHang == ["192.0.2.1"])
+        latch.signal()
+        while try await lookUp({ _ in [second] }) != ["192.0.2.2"] {}
+    }
+
     @Test("A node that lacks a majority of the seeds names them before it names any lossy step")
     func missingSeeds() async throws {
         try await DurableCluster.with { cluster in
