@@ -18,15 +18,14 @@ enum FabricTrial: String, CaseIterable {
     }
 
     private static let (messageCount, messageBytes) = (21, 100)
-    /// The usable devices. The findings about RDMA say why another device cannot be used.
-    private static var devices: [String] { RDMAPort.all().compactMap { try? RDMAChoice($0).port.device } }
 
     /// True if this build and this host support the fabric.
     var isAvailable: Bool {
         #if !TLS
             if self == .tls { return false }
         #endif
-        return self != .verbs || !Self.devices.isEmpty
+        // The findings about RDMA say why no port can be used.
+        return self != .verbs || (try? RDMAChoice(among: RDMAPort.all())) != nil
     }
 
     /// Sends messages from one node to the other, and returns the median time of a message in nanoseconds.
@@ -58,8 +57,9 @@ enum FabricTrial: String, CaseIterable {
             if let folder, let authority {
                 try authority.makeNode(NodeIdentity(cluster: cluster, name: name), in: "\(folder)/\(name)", valid: term)
                 configuration.fabric = .tcp(.tls(.folder("\(folder)/\(name)")))
-            } else if self == .verbs, case let devices = Self.devices, !devices.isEmpty {
-                configuration.fabric = .verbs(device: devices[number % devices.count], .plaintext)
+            } else if self == .verbs {
+                // Both nodes choose the same device, because two adapters of a host may be in different networks.
+                configuration.fabric = .verbs(.plaintext)
             }
             return configuration
         }

@@ -54,7 +54,8 @@ struct PeerTrial {
         do {
             node = try await Node.join(configuration)
         } catch {
-            return [.bad("This host cannot connect to a doctor at \(peer).", fix: "\(error)")]
+            let fix = "Spell the two addresses alike on both hosts, with `--listen` and `--peer` swapped. \(error)"
+            return [.bad("This host cannot connect to a doctor at \(peer).", fix: fix)]
         }
         var findings: [Finding] = []
         do {

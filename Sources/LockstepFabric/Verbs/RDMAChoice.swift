@@ -12,7 +12,7 @@ package struct RDMAChoice: Sendable, Equatable {
     /// - Parameters:
     ///   - device: The device to use; any if nil.
     ///   - number: The device's port to use; any if nil.
-    ///   - host: An IP address of this host that others reach. A port that has it is preferred.
+    ///   - host: The name or the IP address at which others reach this host. A port that has that address is preferred.
     ///   - settings: The GID index and the partition key that the port must have, if any.
     package init(
         among ports: [RDMAPort], device: String? = nil, port number: Int? = nil, reachedAt host: String? = nil,
@@ -34,6 +34,7 @@ package struct RDMAChoice: Sendable, Equatable {
                 isConfiguration: true
             )
         }
+        let host = host.flatMap { Self.address(of: $0, among: named) }
         var refusals: [String] = []
         var best: RDMAChoice?
         for port in named {
@@ -75,6 +76,13 @@ package struct RDMAChoice: Sendable, Equatable {
                 }?.index
         }
         return try RDMAChoice(port, reachedAt: host, settings: settings)
+    }
+
+    /// Returns the IP address of a host that one of some ports has for RoCE v2; nil if no port has such an address.
+    private static func address(of host: String, among ports: [RDMAPort]) -> String? {
+        let candidates = ports.flatMap(\.addresses).filter { $0.kind == .roceV2 }.map(\.text)
+        // A host without RoCE does not wait for the DNS.
+        return candidates.isEmpty ? nil : HostName.addresses(of: host).first(where: candidates.contains)
     }
 
     private func rank(at host: String?) -> Int { address.rank(at: host) }
@@ -157,7 +165,7 @@ extension RDMAAddress {
         switch kind {
         case .roceV1: 0
         case .roceV2 where text == host: 5
-        case .roceV2: isIPv4 ? 3 : isLinkLocal ? 1 : 2
+        case .roceV2: isLinkLocal ? 1 : isIPv4 ? 3 : 2
         case .infiniBand: 4
         }
     }
@@ -166,8 +174,8 @@ extension RDMAAddress {
         switch kind {
         case .infiniBand: "InfiniBand"
         case .roceV1: "RoCE v1, which is not used"
-        case .roceV2 where isIPv4: "RoCE v2 over IPv4, \(text), which routers know"
         case .roceV2 where isLinkLocal: "RoCE v2 over \(text), for hosts of the same link only"
+        case .roceV2 where isIPv4: "RoCE v2 over IPv4, \(text), which routers know"
         case .roceV2: "RoCE v2 over IPv6, \(text)"
         }
     }

@@ -139,7 +139,9 @@ package struct RDMAAddress: Sendable, Equatable {
     package var isIPv4: Bool { bytes.starts(with: [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF]) }
 
     /// True if the address reaches hosts of the same link only.
-    package var isLinkLocal: Bool { bytes[0] == 0xFE && bytes[1] & 0xC0 == 0x80 }
+    package var isLinkLocal: Bool {
+        isIPv4 ? bytes[12] == 169 && bytes[13] == 254 : bytes[0] == 0xFE && bytes[1] & 0xC0 == 0x80
+    }
 
     /// The IP address in its usual notation.
     package var text: String {

@@ -33,6 +33,22 @@ struct RDMAChoiceTests {
         #expect(try RDMAChoice(among: ports, reachedAt: "fd77::2").address.text == "fd77::2")
     }
 
+    @Test("The RDMA choice prefers the address of the name by which the node is reached")
+    func reachedByName() throws {
+        let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
+        try first.add(gid: 0, "0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2")
+        try second.add(gid: 0, "0000:0000:0000:0000:0000:ffff:7f00:0001", "RoCE v2")
+        #expect(try RDMAChoice(among: first.ports + second.ports, reachedAt: "localhost").port.device == "mlx5_1")
+    }
+
+    @Test("The RDMA choice prefers a routed IPv4 address to a link-local IPv4 address at a lower index")
+    func linkLocalIPv4() throws {
+        let device = FakeDevice("mlx5_0")
+        try device.add(gid: 0, "0000:0000:0000:0000:0000:ffff:a9fe:0001", "RoCE v2")
+        try device.add(gid: 1, "0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2")
+        #expect(try RDMAChoice(among: device.ports).address.text == "10.77.0.1")
+    }
+
     @Test("An RDMA address reaches only the same kind of network and InfiniBand subnet")
     func reach() throws {
         let kinds = [
