@@ -4,16 +4,18 @@ import contextlib
 import itertools
 import os
 import shutil
+import socket
 import subprocess
 import sys
 import time
 import traceback
 
 import lasting_faults as faults
-from cluster import StoreCluster
+from cluster import PEER_PORT, StoreCluster
 from harness import LOCKSTEP, until
-from isolation import isolate
+from isolation import isolate, run
 from load import PacedWriters, repeating
+from scenarios import staying_ready
 
 SCENARIOS = {}
 WITNESS = "w"
@@ -22,8 +24,8 @@ WITNESS = "w"
 class VariedCluster(StoreCluster):
     """A store with one node for each letter of `names`, and with further options. The node "w" is a witness."""
 
-    def __init__(self, number, names="abc", options=""):
-        super().__init__(number, names=names)
+    def __init__(self, number, names="abc", options="", has_file_systems=False):
+        super().__init__(number, has_file_systems, names)
         self.options = options.split()
 
     def command(self, node):
@@ -47,9 +49,31 @@ class VariedCluster(StoreCluster):
         return result.returncode
 
 
-def scenario(**shape):
-    """Registers a function that takes a `VariedCluster` of this shape, and its nodes in the order of their names."""
-    return lambda function: SCENARIOS.update({function.__name__: (function, shape)})
+class NamedCluster(VariedCluster):
+    """A store whose nodes know each other by the host names in the file `hosts`. The name server never answers."""
+
+    def prepare(self):
+        super().prepare()
+        self.hosts = self.folder / "hosts"
+        self.hosts.write_text("".join(f"{node.address} {node}.example\n" for node in self.nodes))
+        (self.folder / "resolv.conf").write_text(f"nameserver {self.network}.254\n")
+        for name in ["hosts", "resolv.conf"]:
+            run(f"mount --bind {self.folder}/{name} /etc/{name}")
+        self.name_server = socket.socket(type=socket.SOCK_DGRAM)
+        self.name_server.bind((f"{self.network}.254", 53))
+
+    def __exit__(self, *failure):
+        run("umount /etc/hosts /etc/resolv.conf")
+        super().__exit__(*failure)
+
+    def settings(self, node):
+        seeds = ",".join(f"{seed}.example:{PEER_PORT}" for seed in self.nodes)
+        return super().settings(node) | {"LOCKSTEP_LISTEN": f"{node}.example:{PEER_PORT}", "LOCKSTEP_SEEDS": seeds}
+
+
+def scenario(kind=VariedCluster, **shape):
+    """Registers a function that takes a cluster of this kind and shape, and its nodes in the order of their names."""
+    return lambda function: SCENARIOS.update({function.__name__: (function, kind, shape)})
 
 
 @contextlib.contextmanager
@@ -185,11 +209,81 @@ def backup_during_a_demotion_can_be_restored(cluster, a, b, c):
     assert cluster.connect(c)("EXISTS", *keys) == len(keys), "The restored store lacks keys."
 
 
+@scenario(names="abcde", options="--replicas 3")
+def slow_replica_is_demoted_although_two_nodes_do_not_see_its_group(cluster, a, *_):
+    [names] = [group["replicas"] for group in cluster.status(a)["groups"] if group["name"] == "store/0"]
+    first, _, slow = [node for node in cluster.nodes if node.name in names]
+    with demoted(slow, first):
+        assert cluster.departures(first) == [(slow.name, "slow")], f"The departures are {cluster.departures(first)}."
+
+
+@scenario(names="abcdw")
+def slow_witness_does_not_let_a_slow_node_pass_its_probation(cluster, a, b, c, d, witness):
+    with faults.slow_disk(witness), demoted(d, a):
+        until(lambda: "a sync takes" in cluster.readiness(d), "d fails its probation", 10, interval=0.25)
+
+
+@scenario(has_file_systems=True)
+def node_with_a_full_disk_stays_out_until_it_has_space(cluster, a, b, c):
+    c.kill()
+    with faults.full_disk(c):
+        c.start()
+        until(lambda: "a write to its disk has failed" in cluster.readiness(c), "c fails its probation", 10, interval=0.25)
+        assert c not in cluster.members(a), "c is a member, although it cannot write."
+    cluster.wait_until_serving([c])
+
+
+@scenario()
+def new_shards_do_not_make_all_nodes_unready(cluster, a, b, c):
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(faults.slow_disk(node, milliseconds=100))
+        with staying_ready(cluster, cluster.nodes):
+            cluster.operate(a, "shards resize store --to 4")
+
+
+@scenario()
+def return_does_not_advise_a_recovery(cluster, a, b, c):
+    sentences = set()
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(faults.slow_disk(node, milliseconds=100))
+        with faults.cut_link(c):
+            until(lambda: c not in cluster.members(a), "c is excluded", 10)
+        with repeating(lambda: sentences.add(cluster.readiness(c)), pause=0.02):
+            cluster.wait_until_serving([c])
+    assert not any("log recover" in sentence for sentence in sentences), f"All nodes run, and c has said: {sentences}"
+
+
+@scenario(NamedCluster)
+def node_returns_during_an_outage_of_the_dns(cluster, a, b, c):
+    cluster.hosts.write_text("")
+    with faults.cut_link(c):
+        until(lambda: c not in cluster.members(a), "c is excluded", 10)
+    cluster.wait_until_serving([c], 20)
+
+
+@scenario()
+def restarted_node_names_the_member_that_it_does_not_reach(cluster, a, b, c):
+    c.kill()
+    with faults.cut_between(b, c):
+        c.start()
+        until(lambda: 'does not reach "b"' in cluster.readiness(c), "c says that it does not reach b", 15, interval=0.5)
+    cluster.wait_until_serving([c])
+
+
+@scenario()
+def node_that_loses_large_packets_names_the_mtu(cluster, a, b, c):
+    with faults.large_packets_dropped(c):
+        cluster.connect(a, 10).put("key", bytes(2000))
+        until(lambda: "MTU" in cluster.readiness(c), "c names the MTU", 25, interval=0.5)
+
+
 def passes(number, name):
-    function, shape = SCENARIOS[name]
+    function, kind, shape = SCENARIOS[name]
     start = time.monotonic()
     try:
-        with VariedCluster(number, **shape) as cluster:
+        with kind(number, **shape) as cluster:
             function(cluster, *cluster.nodes)
     except Exception:
         print(f"✘ {name} ({time.monotonic() - start:.0f} s)\n{traceback.format_exc()}")

@@ -43,6 +43,22 @@ def frozen_disk(node):
     return _between(f"fsfreeze --freeze {node.disk}", f"fsfreeze --unfreeze {node.disk}")
 
 
+@contextlib.contextmanager
+def full_disk(node):
+    assert node.disk.is_mount(), "Only a cluster with `has_file_systems` can have a full disk."
+    filler = node.disk / "filler"
+    with filler.open("wb") as file:
+        # The last blocks need small steps.
+        for size in [1 << 24, 1 << 12]:
+            with contextlib.suppress(OSError):
+                while True:
+                    os.posix_fallocate(file.fileno(), filler.stat().st_size, size)
+    try:
+        yield
+    finally:
+        filler.unlink()
+
+
 def _dropping(node, *conditions):
     """Drops the packets from and to a node that meet any of the conditions, which are in the language of nftables."""
     table = f"table bridge fault{secrets.token_hex(4)}"
