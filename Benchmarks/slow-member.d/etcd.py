@@ -41,6 +41,8 @@ class EtcdCluster(Cluster):
             f"--name={node.name}",
             f"--data-dir={node.data}",
             "--peer-auto-tls",
+            # This is the default from etcd 3.5 on. Without it, a member with a bad link forces elections.
+            "--pre-vote",
             f"--initial-cluster={members}",
             f"--listen-peer-urls=https://{node.address}:{PEER_PORT}",
             f"--initial-advertise-peer-urls=https://{node.address}:{PEER_PORT}",
