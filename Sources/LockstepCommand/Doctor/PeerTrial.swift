@@ -54,7 +54,11 @@ struct PeerTrial {
         do {
             node = try await Node.join(configuration)
         } catch {
-            let fix = "Spell the two addresses alike on both hosts, with `--listen` and `--peer` swapped. \(error)"
+            var fix = "\(error)"
+            // Each doctor takes its name from the order of the two addresses.
+            if (error as? LockstepError)?.code == .joinTimedOut {
+                fix += " Both commands must spell the two addresses alike."
+            }
             return [.bad("This host cannot connect to a doctor at \(peer).", fix: fix)]
         }
         var findings: [Finding] = []

@@ -122,7 +122,7 @@ extension RendezvousClient {
         }
         try checkMappings()
         guard !isReached else { return true }
-        for case .refused(let sentence) in control.failures.values { throw RendezvousError.rejected(sentence) }
+        if let sentence = control.refusals.first { throw RendezvousError.rejected(sentence) }
         return false
     }
 

@@ -106,7 +106,8 @@ extension RendezvousClient {
         guard lockstep_monotonic_ns() < request.deadline else {
             let progress = progress ?? request.progressAlone
             let refusal = request.founding.isAllowed ? nil : Founding.refusal
-            let advice = progress.advice + [flaw, refusal].compactMap(\.self)
+            // A node that has refused the connection may have ended for that reason, and is then missing too.
+            let advice = control.refusals + progress.advice + [flaw, refusal].compactMap(\.self)
             throw RendezvousError.timedOut(
                 present: progress.present, expected: request.expected,
                 flaw: advice.isEmpty ? nil : advice.joined(separator: " "))

@@ -89,6 +89,13 @@ extension RendezvousControl {
         state.withLock { $0.failures }
     }
 
+    /// The reasons for which other nodes have refused their connections since ``forgetFailures()``, as sentences.
+    var refusals: [String] {
+        var sentences: [String] = []
+        for case .refused(let sentence) in failures.values { sentences.append(sentence) }
+        return sentences.sorted()
+    }
+
     /// Returns true if a node was not reached, and forgets that failure.
     func takeUnreachable(_ node: UInt64) -> Bool {
         state.withLock { state in
