@@ -11,18 +11,13 @@ let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
 /// `LOCKSTEP_DOCS=1` adds the DocC plugin, which consumers should not have to resolve.
 let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 
-/// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs, and without
-/// ArgumentParser, which only the other programs need.
-let isQuickDemo = Context.environment["LOCKSTEP_QUICK_DEMO"] == "1"
-let demoMonitoring: [Target.Dependency] = isQuickDemo ? [] : ["LockstepMonitoring"]
-
 /// Compiles a module in one piece, and once: its importers wait for all of it anyway.
 /// A clean build is faster that way.
 let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
-let cSettings: [CSetting] = [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
+let plainCSettings: [CSetting] = [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
 
-let swiftSettings: [SwiftSetting] =
+let plainSwiftSettings: [SwiftSetting] =
     [
         .swiftLanguageMode(.v6),
         .enableUpcomingFeature("ExistentialAny"),
@@ -31,7 +26,7 @@ let swiftSettings: [SwiftSetting] =
 
 /// The simulations run in these, thousands a test: as fast as a release, with every check of a debug build.
 let simulatedSwiftSettings: [SwiftSetting] =
-    swiftSettings + (isStrict ? [.unsafeFlags(["-O", "-assert-config", "Debug"])] : [])
+    plainSwiftSettings + (isStrict ? [.unsafeFlags(["-O", "-assert-config", "Debug"])] : [])
 
 // MARK: - The macro's syntax library
 //
@@ -86,12 +81,66 @@ let macroLinkerSettings: [LinkerSetting] =
         ]
     } ?? []
 
+// MARK: - Products of other packages
+
+extension Target.Dependency {
+    static let argumentParser = product(name: "ArgumentParser", package: "swift-argument-parser")
+    static let asn1 = product(name: "SwiftASN1", package: "swift-asn1")
+    static let configuration = product(
+        name: "Configuration", package: "swift-configuration", condition: .when(traits: ["SwiftConfiguration"]))
+    static let coreMetrics = product(name: "CoreMetrics", package: "swift-metrics")
+    static let crypto = product(name: "Crypto", package: "swift-crypto")
+    static let deque = product(name: "DequeModule", package: "swift-collections")
+    static let heap = product(name: "HeapModule", package: "swift-collections")
+    static let instrumentation = product(name: "Instrumentation", package: "swift-distributed-tracing")
+    static let logging = product(name: "Logging", package: "swift-log")
+    static let metrics = product(name: "Metrics", package: "swift-metrics")
+    static let metricsTestKit = product(name: "MetricsTestKit", package: "swift-metrics")
+    static let nioCore = product(name: "NIOCore", package: "swift-nio")
+    static let nioEmbedded = product(name: "NIOEmbedded", package: "swift-nio")
+    static let nioHTTP1 = product(name: "NIOHTTP1", package: "swift-nio")
+    static let nioPosix = product(name: "NIOPosix", package: "swift-nio")
+    static let nioSSL = product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
+    static let nioTLS = product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"]))
+    static let serviceLifecycle = product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+    static let x509 = product(name: "X509", package: "swift-certificates")
+}
+
+// MARK: - Kinds of targets
+//
+// A target is given by its folder, whose last component is its name, and by the modules that it imports.
+
+@MainActor extension Target {
+    static func swift(
+        _ folder: String, _ imports: [Dependency], resources: [Resource]? = nil, isSimulated: Bool = false
+    ) -> Target {
+        .target(
+            name: moduleName(of: folder), dependencies: imports, path: "Sources/\(folder)", resources: resources,
+            swiftSettings: isSimulated ? simulatedSwiftSettings : plainSwiftSettings)
+    }
+
+    static func c(_ folder: String, settings: [CSetting] = [], libraries: [String] = []) -> Target {
+        .target(
+            name: moduleName(of: folder), path: "Sources/\(folder)", cSettings: plainCSettings + settings,
+            linkerSettings: libraries.map { .linkedLibrary($0) })
+    }
+
+    static func program(_ folder: String, _ imports: [Dependency]) -> Target {
+        .executableTarget(
+            name: moduleName(of: folder), dependencies: imports, path: "Sources/\(folder)",
+            swiftSettings: plainSwiftSettings)
+    }
+
+    static func tests(_ folder: String, _ imports: [Dependency], exclude: [String] = []) -> Target {
+        .testTarget(
+            name: moduleName(of: folder), dependencies: imports, path: "Tests/\(folder)", exclude: exclude,
+            swiftSettings: plainSwiftSettings)
+    }
+
+    private static func moduleName(of folder: String) -> String { URL(fileURLWithPath: folder).lastPathComponent }
+}
+
 // MARK: - The package
-
-let swiftConfiguration = Target.Dependency.product(
-    name: "Configuration", package: "swift-configuration", condition: .when(traits: ["SwiftConfiguration"]))
-
-let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 let package = Package(
     name: "lockstep",
@@ -129,8 +178,10 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
         .package(url: "https://github.com/apple/swift-asn1.git", from: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-certificates.git", from: "1.10.0"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-configuration.git", from: "1.0.0", traits: []),
+        .package(url: "https://github.com/apple/swift-crypto.git", "3.12.3"..<"5.0.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.5.0"),
@@ -143,387 +194,203 @@ let package = Package(
         + (wantsDocumentation
             ? [.package(url: "https://github.com/swiftlang/swift-docc-plugin.git", from: "1.4.0")] : []),
     targets: [
-        .target(name: "CLockstep", cSettings: cSettings),
-        .target(name: "LockstepFabric", dependencies: ["CLockstep"], swiftSettings: simulatedSwiftSettings),
-        .target(
-            name: "LockstepProtocol",
-            dependencies: ["LockstepFabric", .product(name: "DequeModule", package: "swift-collections")],
-            swiftSettings: simulatedSwiftSettings
-        ),
-        .target(name: "LockstepLog", dependencies: ["CLockstep"], swiftSettings: simulatedSwiftSettings),
+        // Core: the runtime, from the bottom up. `import Lockstep` builds nothing else.
+        .c("Core/CLockstep"),
+        .swift("Core/LockstepFabric", ["CLockstep"], isSimulated: true),
+        .swift("Core/LockstepProtocol", ["LockstepFabric", .deque], isSimulated: true),
+        .swift("Core/LockstepLog", ["CLockstep"], isSimulated: true),
         .macro(
-            name: "LockstepMacros",
-            dependencies: macroDependencies,
-            swiftSettings: swiftSettings + macroSwiftSettings,
-            linkerSettings: macroLinkerSettings
-        ),
-        .target(
-            name: "Lockstep",
-            dependencies: [
-                "CLockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepMacros",
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "HeapModule", package: "swift-collections"),
-                .product(name: "Instrumentation", package: "swift-distributed-tracing"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: simulatedSwiftSettings
-        ),
-        .target(
-            name: "LockstepNetwork",
-            dependencies: [
-                "CLockstep", "Lockstep", "LockstepFabric",
-                .target(name: "LockstepCertificates", condition: .when(traits: ["TLS"])),
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-                .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepServiceLifecycle",
-            dependencies: [
-                "Lockstep", .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepSettings", dependencies: ["Lockstep", swiftConfiguration], swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepCertificates",
-            dependencies: ["CLockstep", "Lockstep", .product(name: "SwiftASN1", package: "swift-asn1")],
-            swiftSettings: swiftSettings
-        ),
-        .target(name: "LockstepCollections", dependencies: ["Lockstep"], swiftSettings: swiftSettings),
-        // Optimized in strict builds too, because its tests reduce megabytes.
-        .target(name: "LockstepCollectives", dependencies: ["Lockstep"], swiftSettings: simulatedSwiftSettings),
-        .target(
-            name: "LockstepCoordination",
-            dependencies: [
-                "Lockstep", "LockstepCollections", .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepShards",
-            dependencies: [
-                "Lockstep", "LockstepCollections", .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "CLockstepLua",
-            // Optimized in strict builds too, because its tests use up the budgets of scripts.
-            cSettings: cSettings + (isStrict ? [.unsafeFlags(["-O2"])] : []),
-            // The static libraries, so that all nodes of one build run the same Lua.
-            linkerSettings: ["-cjson", "-bitop", ""].map { .linkedLibrary(":liblua5.1\($0).a") }),
-        .target(
-            name: "LockstepStore", dependencies: ["CLockstepLua", "Lockstep", "LockstepShards"],
-            resources: [.embedInCode("Scripts/prelude.lua")], swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepStreams",
-            dependencies: [
-                "CLockstep", "Lockstep", "LockstepCollections",
-                .product(name: "DequeModule", package: "swift-collections"),
-            ],
-            swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepPipelines",
-            dependencies: [
-                "CLockstep", "Lockstep", .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepFiles", dependencies: ["Lockstep", "LockstepCollections"], swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepMirror",
-            dependencies: [
-                "CLockstep", "Lockstep", "LockstepLog", .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepByzantine",
-            dependencies: [
-                "CLockstep", "Lockstep", "LockstepNetwork", .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: simulatedSwiftSettings),
-        .target(name: "CLockstepFuse", cSettings: cSettings),
-        .target(
-            name: "LockstepMount",
-            dependencies: [
-                "CLockstepFuse", "Lockstep", "LockstepFabric", "LockstepFiles", "LockstepProcesses",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings),
-        .target(
-            name: "LockstepServing",
-            dependencies: [
-                "Lockstep", "LockstepNetwork",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepRedis",
-            dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepKafka",
-            dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepStreams",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepMonitoring",
-            dependencies: [
-                "Lockstep", "LockstepNetwork",
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            // In the code, so that a program stays one file.
-            resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") },
-            swiftSettings: swiftSettings
-        ),
-        .target(name: "CLockstepLibrary", cSettings: cSettings),
-        .target(
-            name: "LockstepLibrary",
-            dependencies: [
-                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMirror",
-                "LockstepMonitoring",
-                "LockstepNetwork", "LockstepPipelines",
-                "LockstepSettings", "LockstepShards", .product(name: "DequeModule", package: "swift-collections"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .target(name: "LockstepProcesses", dependencies: ["CLockstep", "LockstepLog"], swiftSettings: swiftSettings),
-        .target(name: "CLockstepTesting", cSettings: cSettings),
-        .target(
-            name: "LockstepTesting",
-            dependencies: [
-                "CLockstepTesting", "Lockstep", "LockstepProcesses", .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: simulatedSwiftSettings
-        ),
-        .target(
-            name: "LockstepConsole", dependencies: isQuickDemo ? ["Lockstep"] : ["Lockstep", argumentParser],
-            exclude: isQuickDemo ? ["Commands.swift"] : [], swiftSettings: swiftSettings),
-        .executableTarget(
-            name: "LockstepCommand",
-            dependencies: [
+            name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
+            swiftSettings: plainSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
+        .swift(
+            "Core/Lockstep",
+            [
+                "CLockstep", "LockstepFabric", "LockstepLog", "LockstepMacros", "LockstepProtocol", .coreMetrics,
+                .deque, .heap, .instrumentation, .logging,
+            ], isSimulated: true),
+        .swift(
+            "Core/LockstepNetwork",
+            [
+                "CLockstep", "Lockstep", .target(name: "LockstepCertificates", condition: .when(traits: ["TLS"])),
+                "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS,
+            ]),
+
+        // Libraries: what programs build from replicated actors.
+        .swift("Libraries/LockstepCollections", ["Lockstep"]),
+        .swift("Libraries/LockstepCollectives", ["Lockstep"], isSimulated: true),
+        .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
+        .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
+        .swift(
+            "Libraries/LockstepByzantine", ["CLockstep", "Lockstep", "LockstepNetwork", .logging, .nioCore, .nioPosix],
+            isSimulated: true),
+        .c("Libraries/CLockstepTesting"),
+        .swift(
+            "Libraries/LockstepTesting", ["CLockstepTesting", "Lockstep", "LockstepProcesses", .logging],
+            isSimulated: true),
+
+        // Services: the store, streams, files and pipelines, each with the port that other programs use.
+        // Optimized in strict builds too, because its tests use up the budgets of scripts. The libraries are static, so that all
+        // nodes of one build run the same Lua.
+        .c(
+            "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
+            libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
+        .swift(
+            "Services/LockstepStore", ["CLockstepLua", "Lockstep", "LockstepShards"],
+            resources: [.embedInCode("Scripts/prelude.lua")]),
+        .swift("Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", .deque]),
+        .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
+        .swift("Services/LockstepFiles", ["Lockstep", "LockstepCollections"]),
+        .c("Services/CLockstepFuse"),
+        .swift(
+            "Services/LockstepMount",
+            ["CLockstepFuse", "Lockstep", "LockstepFabric", "LockstepFiles", "LockstepProcesses", .logging]),
+        .swift("Services/LockstepServing", ["Lockstep", "LockstepNetwork", .logging, .nioCore, .nioPosix, .nioSSL]),
+        .swift(
+            "Services/LockstepRedis",
+            [
+                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore", .deque,
+                .logging, .nioCore,
+            ]),
+        .swift(
+            "Services/LockstepKafka",
+            ["Lockstep", "LockstepCollections", "LockstepServing", "LockstepStreams", .nioCore]),
+
+        // Operations: the command, and what runs a cluster in production.
+        .swift("Operations/LockstepServiceLifecycle", ["Lockstep", .serviceLifecycle]),
+        .swift("Operations/LockstepSettings", ["Lockstep", .configuration]),
+        .swift("Operations/LockstepCertificates", ["CLockstep", "Lockstep", .asn1, .crypto, .x509]),
+        .swift("Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", .deque, .logging]),
+        .swift(
+            "Operations/LockstepMonitoring",
+            ["Lockstep", "LockstepNetwork", .coreMetrics, .nioCore, .nioHTTP1, .nioPosix],
+            resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") }),
+        .swift("Operations/LockstepProcesses", ["CLockstep", "LockstepLog"]),
+        .swift("Operations/LockstepConsole", ["Lockstep", .argumentParser]),
+        .program(
+            "Operations/LockstepCommand",
+            [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
                 "LockstepMirror", "LockstepMonitoring", "LockstepMount", "LockstepNetwork", "LockstepPipelines",
-                "LockstepProcesses",
-                "LockstepRedis", "LockstepSettings",
-                "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings
-        ),
+                "LockstepProcesses", "LockstepRedis", "LockstepSettings", "LockstepShards", "LockstepStore",
+                "LockstepStreams", .argumentParser, .logging,
+            ]),
 
-        // The lab, which only the developers of Lockstep need.
-        .target(
-            name: "LockstepSimulation",
-            dependencies: [
+        // Bindings: the library for C and Python.
+        .c("Bindings/CLockstepLibrary"),
+        .swift(
+            "Bindings/LockstepLibrary",
+            [
+                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMirror",
+                "LockstepMonitoring", "LockstepNetwork", "LockstepPipelines", "LockstepSettings", "LockstepShards",
+                .deque,
+            ]),
+
+        // Lab: what only the developers of Lockstep need.
+        .swift(
+            "Lab/LockstepSimulation",
+            [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives",
-                "LockstepCoordination",
-                "LockstepFabric", "LockstepLog",
-                "LockstepProtocol", "LockstepShards", "LockstepTesting",
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "Sources/Lab/LockstepSimulation",
-            swiftSettings: simulatedSwiftSettings
-        ),
-        .target(
-            name: "LockstepFleet",
-            dependencies: [
+                "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepShards",
+                "LockstepTesting", .deque, .logging,
+            ], isSimulated: true),
+        .swift(
+            "Lab/LockstepFleet",
+            [
                 "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepLog", "LockstepTesting",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "Sources/Lab/LockstepFleet",
-            swiftSettings: swiftSettings
-        ),
-        .executableTarget(
-            name: "LockstepDemo",
-            dependencies: demoMonitoring + [
-                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepTesting",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            path: "Sources/Lab/LockstepDemo",
-            swiftSettings: swiftSettings
-        ),
-        .target(
-            name: "LockstepBench",
-            dependencies: [
+                .logging,
+            ]),
+        .program(
+            "Lab/LockstepDemo",
+            [
+                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepMonitoring", "LockstepTesting",
+                .logging,
+            ]),
+        .swift(
+            "Lab/LockstepBench",
+            [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
-                "LockstepCollectives",
-                "LockstepConsole",
-                "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepKafka", "LockstepLog",
-                "LockstepMirror", "LockstepMonitoring",
-                "LockstepNetwork", "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams",
-                "LockstepTesting",
-                argumentParser,
-                .product(name: "DequeModule", package: "swift-collections"),
-                .product(name: "Logging", package: "swift-log"),
+                "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepFabric", "LockstepFleet",
+                "LockstepKafka", "LockstepLog", "LockstepMirror", "LockstepMonitoring", "LockstepNetwork",
+                "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams", "LockstepTesting",
+                .argumentParser, .deque, .logging,
             ],
-            path: "Sources/Lab/LockstepBench",
             resources: ["Files/files.py", "Mirror/mirror.py", "Pipelines/pipelines.py", "Python/measure.py"].map {
                 .embedInCode("Perf/\($0)")
-            },
-            swiftSettings: swiftSettings
-        ),
-        .executableTarget(
-            name: "LockstepLab",
-            dependencies: [
+            }),
+        .program(
+            "Lab/LockstepLab",
+            [
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
-                "LockstepShards",
-                "LockstepSimulation",
-                argumentParser,
-            ],
-            path: "Sources/Lab/LockstepLab",
-            swiftSettings: swiftSettings
-        ),
+                "LockstepShards", "LockstepSimulation", .argumentParser,
+            ]),
 
-        .testTarget(
-            name: "LockstepFabricTests",
-            dependencies: [
+        // Tests.
+        .tests(
+            "Core/LockstepFabricTests",
+            [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepNetwork", "LockstepTesting",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepProtocolTests",
-            dependencies: [
-                "Lockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepSimulation",
-                "LockstepTesting",
-            ],
-            exclude: ["Transcripts"],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepTests",
-            dependencies: [
+                .nioCore, .nioEmbedded, .nioPosix, .nioSSL,
+            ]),
+        .tests(
+            "Core/LockstepProtocolTests",
+            ["Lockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepSimulation", "LockstepTesting"],
+            exclude: ["Transcripts"]),
+        .tests(
+            "Core/LockstepTests",
+            [
                 "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
                 "LockstepNetwork", "LockstepProtocol", "LockstepServiceLifecycle", "LockstepSimulation",
-                "LockstepTesting",
-                .product(name: "Instrumentation", package: "swift-distributed-tracing"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Metrics", package: "swift-metrics"),
-                .product(name: "MetricsTestKit", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepCoordinationTests",
-            dependencies: ["Lockstep", "LockstepCoordination", "LockstepSimulation", "LockstepTesting"],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepCollectionsTests",
-            dependencies: ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepCollectivesTests",
-            dependencies: ["Lockstep", "LockstepCollectives", "LockstepSimulation", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepShardsTests",
-            dependencies: [
-                "Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepStoreTests",
-            dependencies: [
-                "Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting",
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            exclude: ["commands.txt"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepStreamsTests",
-            dependencies: ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepFilesTests", dependencies: ["Lockstep", "LockstepFiles", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepPipelinesTests",
-            dependencies: ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepByzantineTests",
-            dependencies: [
-                "LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting",
-                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOEmbedded", package: "swift-nio"),
-            ],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepMirrorTests",
-            dependencies: [
-                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepNetwork",
-                "LockstepProcesses", "LockstepShards", "LockstepSimulation", "LockstepTesting",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepMonitoringTests",
-            dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepTestingTests", dependencies: ["Lockstep", "LockstepNetwork", "LockstepTesting"],
-            swiftSettings: swiftSettings),
-        .testTarget(
-            name: "LockstepMacrosTests",
-            dependencies: [
+                "LockstepTesting", .instrumentation, .logging, .metrics, .metricsTestKit, .nioCore, .nioPosix,
+                .serviceLifecycle,
+            ]),
+        .tests(
+            "Core/LockstepMacrosTests",
+            [
                 "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
-                "LockstepFiles",
-                "LockstepKafka", "LockstepPipelines", "LockstepRedis",
-                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
-            ],
-            exclude: ["Fixtures"],
-            swiftSettings: swiftSettings
-        ),
-        .testTarget(
-            name: "LockstepCommandTests",
-            dependencies: [
+                "LockstepFiles", "LockstepKafka", "LockstepPipelines", "LockstepRedis", "LockstepSettings",
+                "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
+            ], exclude: ["Fixtures"]),
+        .tests(
+            "Libraries/LockstepCoordinationTests",
+            ["Lockstep", "LockstepCoordination", "LockstepSimulation", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepCollectionsTests", ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepCollectivesTests",
+            ["Lockstep", "LockstepCollectives", "LockstepSimulation", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepShardsTests",
+            ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging]),
+        .tests(
+            "Libraries/LockstepByzantineTests",
+            ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
+        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepNetwork", "LockstepTesting"]),
+        .tests(
+            "Services/LockstepStoreTests",
+            ["Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting", .nioCore],
+            exclude: ["commands.txt"]),
+        .tests(
+            "Services/LockstepStreamsTests",
+            ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"]),
+        .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
+        .tests(
+            "Services/LockstepPipelinesTests", ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"]),
+        .tests(
+            "Operations/LockstepMirrorTests",
+            [
+                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepNetwork",
+                "LockstepProcesses", "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging,
+            ]),
+        .tests(
+            "Operations/LockstepMonitoringTests",
+            ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"]),
+        .tests(
+            "Operations/LockstepCommandTests",
+            [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepConsole",
                 "LockstepDemo", "LockstepFleet", "LockstepLab", "LockstepLog", "LockstepNetwork", "LockstepSettings",
-                "LockstepShards", "LockstepStore", "LockstepTesting",
-                swiftConfiguration,
-            ],
-            swiftSettings: swiftSettings
-        ),
+                "LockstepShards", "LockstepStore", "LockstepTesting", .configuration,
+            ]),
     ]
 )

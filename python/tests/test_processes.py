@@ -15,7 +15,7 @@ import pytest
 from lockstep import _library
 
 ROOT = Path(__file__).parents[2]
-HEADER = ROOT / "Sources/CLockstepLibrary/include/lockstep.h"
+HEADER = ROOT / "Sources/Bindings/CLockstepLibrary/include/lockstep.h"
 
 
 def test_one_thread_has_a_lock_at_a_time(client, name):

@@ -139,7 +139,7 @@ struct SettingsTests {
     @Test("docs/operating/settings.md ends with the present table of settings")
     func pageIsCurrent() throws {
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(
-            path: "../../../docs/operating/settings.md")
+            path: "../../../../docs/operating/settings.md")
         let recorded = try String(contentsOf: file, encoding: .utf8)
         let head = "| variable | meaning | value | default |\n| --- | --- | --- | --- |\n"
         let rows = Setting.all.map { setting in

@@ -14,7 +14,7 @@ struct RecipeTests {
             !$0.isWhitespace
         }
         let articles = try FileManager.default.contentsOfDirectory(
-            at: folder.appendingPathComponent("../../Sources/LockstepCoordination/Documentation.docc"),
+            at: folder.appendingPathComponent("../../../Sources/Libraries/LockstepCoordination/Documentation.docc"),
             includingPropertiesForKeys: nil)
         let blocks = try articles.flatMap {
             try String(contentsOf: $0, encoding: .utf8).components(separatedBy: "```swift").dropFirst()

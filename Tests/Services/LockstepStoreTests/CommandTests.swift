@@ -46,7 +46,7 @@ struct CommandTests {
     @Test("The session of the tests has each command of the shards, and the documents have each command")
     func coverage() throws {
         let (used, document) = (
-            Set(try session().map { $0.words[0].lowercased() }), try text(of: "../../docs/store/commands.md")
+            Set(try session().map { $0.words[0].lowercased() }), try text(of: "../../../docs/store/commands.md")
         )
         #expect(Command.all.filter { !$0.flags.contains(.atNode) && !used.contains($0.name) }.map(\.name) == ["watch"])
         let names = (Command.all + NodeCommands.all).map(\.name) + NodeCommands.absent

@@ -80,7 +80,7 @@ struct RDMAHostTests {
     }
 }
 
-/// The kernel's files of a host in `Tests/RDMAHosts`.
+/// The kernel's files of a host in `Tests/Core/RDMAHosts`.
 private final class DumpedHost {
     private let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
 
