@@ -39,7 +39,8 @@ enum Encodings {
     }
 
     static func json<T: Codable>(_ values: [T]) throws -> Cost {
-        let (encoder, decoder) = (JSONEncoder(), JSONDecoder())
+        let encoder = JSONEncoder()
+        let decoder = JSONDecoder()
         let encoded = try values.map { try encoder.encode($0) }
         return Cost(
             encode: try nanoseconds { for value in values { keep(try encoder.encode(value)) } },
@@ -48,7 +49,8 @@ enum Encodings {
     }
 
     static func propertyList<T: Codable>(_ values: [T]) throws -> Cost {
-        let (encoder, decoder) = (PropertyListEncoder(), PropertyListDecoder())
+        let encoder = PropertyListEncoder()
+        let decoder = PropertyListDecoder()
         encoder.outputFormat = .binary
         let encoded = try values.map { try encoder.encode([$0]) }
         return Cost(

@@ -84,7 +84,8 @@ extension Graph {
                     "A stage has \(stage.workers_min) to \(stage.workers_max) workers. Put the lower bound first.")
             }
             var options = StageOptions(batch: stage.batch, workers: stage.workers_min...stage.workers_max)
-            (options.standby, options.attempts) = (stage.standby, stage.attempts)
+            options.standby = stage.standby
+            options.attempts = stage.attempts
             options.targetWait = Duration(timeout: stage.target_wait) ?? options.targetWait
             options.shrinkAfter = Duration(timeout: stage.shrink_after) ?? options.shrinkAfter
             options.timeout = Duration(timeout: stage.timeout) ?? options.timeout
@@ -147,7 +148,8 @@ final class CItems: @unchecked Sendable {
             }
             items[index].request = request
         }
-        (fields.items, fields.count) = (UnsafePointer(items.baseAddress), answers.count)
+        fields.items = UnsafePointer(items.baseAddress)
+        fields.count = answers.count
     }
 
     init(_ error: any Error) {
@@ -190,14 +192,16 @@ final class CResult: @unchecked Sendable {
     private(set) var fields = lockstep_result()
 
     init(_ outcome: Outcome) {
-        var (outcome, value) = (outcome, outcome.value)
+        var value = outcome.value
+        var outcome = outcome
         outcome.value = []
         self.outcome = outcome
         if let error = outcome.error {
             let (code, message) = Self.describe(error)
             (fields.error_code, fields.error_message) = (UnsafePointer(strdup(code)), UnsafePointer(strdup(message)))
             if let (type, bytes) = (error as? LockstepError)?.encodedError {
-                (fields.error_type, value) = (UnsafePointer(strdup(type)), bytes)
+                fields.error_type = UnsafePointer(strdup(type))
+                value = bytes
             } else if let call = (error as? LockstepError)?.callID {
                 // The ID of a call is plain data, so encoding it cannot fail.
                 value = (try? WireWriter.bytes(of: call)) ?? []

@@ -89,7 +89,8 @@ package func campaign(
     _ process: UInt64, _ office: UnsafePointer<CChar>?, _ candidate: UnsafePointer<CChar>?, _ timeout: Double
 ) -> UInt64 {
     Handles.begin {
-        let (office, candidate) = (try String(text: office), try String(text: candidate))
+        let office = try String(text: office)
+        let candidate = try String(text: candidate)
         return try OpenHold.acquire(office, process, timeout) {
             try await $0.election(office).whileLeader(as: candidate, timeout: $1, $2)
         }

@@ -37,7 +37,8 @@ private struct Invocation {
                 "The method \(call.method) is no update or query of the schema, or the consistency is unknown. Correct the call."
             )
         }
-        (self.method, consistency) = (method, [.linearizable, .leased, .local][Int(call.consistency)])
+        self.method = method
+        consistency = [.linearizable, .leased, .local][Int(call.consistency)]
         (timeout, arguments) = (Duration(timeout: call.timeout), try [UInt8](call.arguments))
         let keyBytes: [[UInt8]] = call.keys.size == 0 ? [] : try WireReader.value(in: [UInt8](call.keys))
         keys = NamedKeys().adding(keyBytes.map { $0.withUnsafeBytes(KeyPosition.init(ofKeyBytes:)) })

@@ -48,7 +48,9 @@ final class Operation: TaskExecutor {
         var waiters: [DispatchSemaphore] = []
         var queue: CompletionQueue?
         var result: CResult?
-        var (isBeginning, isRead, isFreed) = (true, false, false)
+        var isBeginning = true
+        var isRead = false
+        var isFreed = false
     }
 
     let handle: UInt64
@@ -56,7 +58,8 @@ final class Operation: TaskExecutor {
     private let state = Mutex(State())
 
     init(_ handle: UInt64, _ traits: Traits, _ body: @escaping Body) {
-        (self.handle, self.traits) = (handle, traits)
+        self.handle = handle
+        self.traits = traits
         let task = Task.detached(executorPreference: traits.executor ?? self) { [self] in
             do { end(with: try await body()) } catch { end(with: Outcome(error: error)) }
         }
@@ -67,7 +70,8 @@ final class Operation: TaskExecutor {
     }
 
     init(_ handle: UInt64, endedWith outcome: Outcome) {
-        (self.handle, traits) = (handle, Traits())
+        self.handle = handle
+        traits = Traits()
         state.withLock { $0.result = CResult(outcome) }
     }
 
@@ -76,7 +80,8 @@ final class Operation: TaskExecutor {
     private func end(with outcome: Outcome) {
         let result = CResult(outcome)
         let (waiters, queue, isFreed) = state.withLock { state in
-            (state.result, state.task) = (result, nil)
+            state.result = result
+            state.task = nil
             return (state.waiters, state.queue.take(), state.isFreed)
         }
         for waiter in waiters { waiter.signal() }
@@ -117,9 +122,8 @@ final class Operation: TaskExecutor {
     /// Returns nil if the operation has not ended within the timeout.
     func wait(upTo timeout: Duration?) -> CResult? {
         if timeout != .zero, result == nil {
-            let (waiter, deadline) = (
-                DispatchSemaphore(value: 0), timeout.map { DispatchTime.now() + .nanoseconds(Int($0.nanoseconds)) }
-            )
+            let waiter = DispatchSemaphore(value: 0)
+            let deadline = timeout.map { DispatchTime.now() + .nanoseconds(Int($0.nanoseconds)) }
             state.withLock { $0.waiters.append(waiter) }
             repeat { runJobs() } while result == nil && waiter.wait(timeout: deadline ?? .distantFuture) == .success
             state.withLock { $0.waiters.removeAll { $0 === waiter } }
@@ -142,7 +146,8 @@ final class Operation: TaskExecutor {
 
     func free() {
         let hasEnded = state.withLock { state in
-            (state.isFreed, state.queue) = (true, nil)
+            state.isFreed = true
+            state.queue = nil
             return state.result != nil
         }
         guard !hasEnded else { return closeInBackground() }

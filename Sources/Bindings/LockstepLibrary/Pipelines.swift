@@ -83,7 +83,8 @@ package func openWorker(
     _ host: UnsafePointer<CChar>?
 ) -> UInt64 {
     Handles.begin(.init()) {
-        let (client, graph) = (try client(handle), try Graph(graph))
+        let client = try client(handle)
+        let graph = try Graph(graph)
         let address = try host.map { NodeAddress(try String(text: $0), port: 0) }
         let launched = launcher == 0 ? nil : Launched(by: launcher, process: getpid())
         return {

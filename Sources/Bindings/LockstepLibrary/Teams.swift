@@ -26,7 +26,8 @@ private final class OpenTeam: Resource {
     private let isCutOff = Atomic(false)
 
     init(_ team: Team, of node: Node?) {
-        (self.team, poller) = (team, node?.executor)
+        self.team = team
+        poller = node?.executor
         veterans = Mutex(team.veterans)
         guard let node else { return }
         // A cluster in memory that has lost its majority never comes back, and the team's timeout may be half an hour. The silent
@@ -83,7 +84,8 @@ private final class OpenTeam: Resource {
         // For a wrong handle, the operation below throws the error.
         if traits.isBrief { traits.executor = try? open.get().poller }
         let operation = Handles.begin(traits) {
-            let (open, work) = (try open.get(), try prepare())
+            let open = try open.get()
+            let work = try prepare()
             return {
                 try open.checkContact()
                 do { return try await work(open) } catch {
@@ -132,9 +134,11 @@ package func joinTeam(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ given: 
         let (process, name): (any Process, _) = (
             try Handles.opened(handle, as: "client or member"), try String(text: name)
         )
-        var (given, options) = (try required(given), Team.Options())
+        let given = try required(given)
+        var options = Team.Options()
         if given.name != nil { options.name = try String(text: given.name) }
-        (options.minimumSize, options.onLoss) = (given.minimum_size, given.fails_on_loss != 0 ? .fail : .continue)
+        options.minimumSize = given.minimum_size
+        options.onLoss = given.fails_on_loss != 0 ? .fail : .continue
         options.timeout = Duration(timeout: given.timeout) ?? options.timeout
         return { [options, size = given.size] in
             let open = OpenTeam(

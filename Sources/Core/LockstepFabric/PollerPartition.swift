@@ -16,10 +16,12 @@ struct PartitionShare: Hashable, Sendable {
     /// Creates the share of a channel between two nodes that have `own` and `theirs` pollers.
     init(of channel: FabricChannel, _ own: Int, _ theirs: Int) {
         guard let poller = channel.poller else {
-            (first, mask) = (0, 0)
+            first = 0
+            mask = 0
             return
         }
-        (first, mask) = (poller, max(own, theirs) - 1)
+        first = poller
+        mask = max(own, theirs) - 1
     }
 
     func contains(_ partition: Int) -> Bool { partition & mask == first }

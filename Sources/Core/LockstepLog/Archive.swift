@@ -17,10 +17,13 @@ package struct Archive: Sendable {
     fileprivate init(_ runs: [[Segment.Item]], in store: LogStore) throws(LogError) {
         pin = store.pinNewFile(LogStore.archivePrefix)
         var segment = Segment(file: pin.files[0], number: 0, directory: store.manifest.identity)
-        let (file, buffer) = (try store.disk.open(segment.file, forWriting: true, isDirect: false), BlockBuffer())
-        var (rest, size) = (runs.enumerated().flatMap { run, items in items.map { (run, $0) } }[...], 0)
+        let file = try store.disk.open(segment.file, forWriting: true, isDirect: false)
+        let buffer = BlockBuffer()
+        var rest = runs.enumerated().flatMap { run, items in items.map { (run, $0) } }[...]
+        var size = 0
         while !rest.isEmpty {
-            var (batch, bytes) = ([(run: Int, item: Segment.Item)](), 0)
+            var batch = [(run: Int, item: Segment.Item)]()
+            var bytes = 0
             while bytes < Self.batchBytes, let (run, item) = rest.popFirst() {
                 batch.append((run, item))
                 bytes += Segment.size(of: [item])

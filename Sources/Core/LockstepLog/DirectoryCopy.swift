@@ -10,7 +10,8 @@ package struct DirectoryCopy {
 
     /// Locks and marks a directory, which must be missing or empty.
     package init(on disk: any Disk) throws(LogError) {
-        (self.disk, lock) = (disk, try disk.lock())
+        lock = try disk.lock()
+        self.disk = disk
         guard try disk.list().allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
         _ = try disk.open(Self.marker, forWriting: true, isDirect: false)
         try disk.sync()
@@ -66,7 +67,8 @@ package struct DirectoryCopy {
 
     private func copy(_ source: any DiskFile, to name: String, size: Int) throws(LogError) {
         let target = try disk.open(name, forWriting: true, isDirect: false)
-        let (buffer, step) = (BlockBuffer(), 8 << 20)
+        let buffer = BlockBuffer()
+        let step = 8 << 20
         for offset in stride(from: 0, to: size, by: step) {
             try source.read(offset..<min(offset + step, size), into: buffer)
             try target.write(buffer.bytes, at: offset)

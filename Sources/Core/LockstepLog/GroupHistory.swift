@@ -106,12 +106,16 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         if signedHead?.position.index ?? 0 > position.index { signedHead = nil }
         guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
         extents.removeSubrange((last + 1)...)
-        (extents[last].end, extents[last].isClosed) = (position.index, true)
+        extents[last].end = position.index
+        extents[last].isClosed = true
     }
 
     /// Begins anew with snapshots of another log, and with the archives of the entries between those snapshots.
     package mutating func replace(with snapshots: [Snapshot], and archives: [Archive] = [], of other: LogOutline) {
-        (self.snapshots, extents, outline, signedHead) = (snapshots, archives.flatMap(\.extents), other, nil)
+        self.snapshots = snapshots
+        extents = archives.flatMap(\.extents)
+        outline = other
+        signedHead = nil
         outline.truncate(to: snapshots.last?.position ?? LogPosition())
         mark = mark.map { min($0, end.index) }
     }

@@ -18,14 +18,16 @@ package struct HistoryReader: Sendable {
         var next = first
         var chain = history.snapshots.last { $0.position.index == first }?.position.chain
         for extent in history.extents where next < min(extent.end, last) {
-            let (end, path) = (min(extent.end, last), "\(disk.path)/\(extent.segment.file)")
+            let end = min(extent.end, last)
+            let path = "\(disk.path)/\(extent.segment.file)"
             func visit(_ whole: LogRecord) throws {
                 guard !whole.isMark, next < min(whole.end.index, end) else { return }
                 let record = whole.clamped(from: next, to: end)
                 guard record.start.index == next, chain ?? record.start.chain == record.start.chain, record.isChained
                 else { throw LogError.damaged(path, "the chain of entries breaks at index \(next)") }
                 try body(record)
-                (next, chain) = (record.end.index, record.end.chain)
+                next = record.end.index
+                chain = record.end.chain
             }
             if let records = cache?.records(of: history.number, in: extent, from: next) {
                 try records.forEach(visit)

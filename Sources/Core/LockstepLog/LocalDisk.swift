@@ -82,7 +82,9 @@ private final class LocalFile: DiskFile {
         }
         var status = stat()
         fstat(descriptor, &status)
-        (self.path, self.descriptor, identity) = (path, descriptor, (status.st_dev, status.st_ino))
+        self.path = path
+        self.descriptor = descriptor
+        identity = (status.st_dev, status.st_ino)
     }
 
     deinit { close(descriptor) }

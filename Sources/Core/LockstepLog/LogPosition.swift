@@ -22,10 +22,11 @@ extension LogPosition {
     static let size = 40
 
     init(in buffer: BlockBuffer, at offset: Int) {
-        (term, index, version) = (buffer[word: offset], buffer[word: offset + 8], buffer[word: offset + 16])
-        (time, chain) = (
-            Int64(bitPattern: buffer[word: offset + 24]), UInt32(truncatingIfNeeded: buffer[word: offset + 32])
-        )
+        term = buffer[word: offset]
+        index = buffer[word: offset + 8]
+        version = buffer[word: offset + 16]
+        time = Int64(bitPattern: buffer[word: offset + 24])
+        chain = UInt32(truncatingIfNeeded: buffer[word: offset + 32])
     }
 
     func append(to buffer: BlockBuffer) {

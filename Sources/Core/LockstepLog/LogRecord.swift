@@ -21,7 +21,10 @@ package struct LogEntry {
     package let payload: UnsafeRawBufferPointer
 
     package init(_ kind: Kind, sender: Int, time: Int64, payload: UnsafeRawBufferPointer) {
-        (self.kind, self.sender, self.time, self.payload) = (kind, sender, time, payload)
+        self.kind = kind
+        self.sender = sender
+        self.time = time
+        self.payload = payload
     }
 
     /// The size of the entry in a record, in bytes.
@@ -49,12 +52,15 @@ package struct LogRecord: Sendable {
 
     /// Creates a record without entries. It continues the term of `start` unless it is given another.
     package init(after start: LogPosition, term: UInt64? = nil) {
-        (self.start, end) = (start, start)
+        end = start
+        self.start = start
         end.term = term ?? start.term
     }
 
     package init(start: LogPosition, end: LogPosition, bytes: [UInt8]) {
-        (self.start, self.end, self.bytes) = (start, end, bytes)
+        self.start = start
+        self.end = end
+        self.bytes = bytes
     }
 
     /// Creates a mark: a record without entries, which says that every holder has the entries up to an index on disk.
@@ -107,14 +113,16 @@ package struct LogRecord: Sendable {
     package func split(while belongsToHead: (LogEntry, LogPosition) throws -> Bool) rethrows -> (
         head: LogRecord, tail: LogRecord
     ) {
-        var (position, offset) = (start, 0)
+        var position = start
+        var offset = 0
         try bytes.withUnsafeBytes { bytes in
             while let entry = LogEntry(in: bytes, at: offset) {
                 var next = position
                 next.term = end.term
                 next.advance(over: entry, in: bytes, at: offset)
                 guard try belongsToHead(entry, next) else { return }
-                (position, offset) = (next, offset + entry.size)
+                position = next
+                offset = offset + entry.size
             }
         }
         return (
@@ -134,6 +142,9 @@ extension LogPosition {
     fileprivate mutating func advance(over entry: LogEntry, in bytes: UnsafeRawBufferPointer, at offset: Int) {
         index += 1
         chain = lockstep_crc32c(chain, bytes.baseAddress?.advanced(by: offset), entry.size)
-        if entry.kind != .view { (version, time) = (version + 1, max(time, entry.time)) }
+        if entry.kind != .view {
+            version = version + 1
+            time = max(time, entry.time)
+        }
     }
 }

@@ -3,7 +3,10 @@ package struct LogEntryID: Sendable, Hashable, Codable {
     package let term: UInt64
     package let index: UInt64
 
-    package init(term: UInt64, index: UInt64) { (self.term, self.index) = (term, index) }
+    package init(term: UInt64, index: UInt64) {
+        self.term = term
+        self.index = index
+    }
 
     package init(before position: LogPosition) { self.init(term: position.term, index: position.index) }
 }
@@ -17,7 +20,9 @@ package struct LogSkips: Sendable, Codable {
     package let snapshot: UInt64
 
     package init(_ entries: Set<LogEntryID> = [], term: UInt64 = 0, snapshot: UInt64 = 0) {
-        (self.entries, self.term, self.snapshot) = (entries, term, snapshot)
+        self.entries = entries
+        self.term = term
+        self.snapshot = snapshot
     }
 
     /// Returns true if the last snapshot holds the effect of an entry.

@@ -63,7 +63,9 @@ package final class LogStore: Sendable {
         var appendedGroups: Set<String> = []
 
         init(_ lock: any Sendable, _ manifests: ManifestFiles, missing: Set<String>) {
-            (self.lock, self.manifests, self.missing) = (lock, manifests, missing)
+            self.lock = lock
+            self.manifests = manifests
+            self.missing = missing
         }
     }
 
@@ -92,7 +94,9 @@ package final class LogStore: Sendable {
             manifests.noteSynced(files)
         }
         try manifest.readTail(on: disk)
-        (self.disk, self.segmentBytes, damagedManifests) = (disk, segmentBytes, manifests.damaged)
+        self.disk = disk
+        self.segmentBytes = segmentBytes
+        damagedManifests = manifests.damaged
         state = Mutex(
             State(
                 manifest: manifest, liveBytes: manifest.liveBytes,
@@ -194,7 +198,8 @@ package final class LogStore: Sendable {
 
     /// Fills a file for a later segment with zeros. Reserving its space would leave a second flush to each commit.
     package func makeSpare() throws(LogError) {
-        let (pin, zeros) = (pinNewFile(Self.segmentPrefix), BlockBuffer())
+        let pin = pinNewFile(Self.segmentPrefix)
+        let zeros = BlockBuffer()
         let file = try disk.open(pin.files[0], forWriting: true, isDirect: true)
         zeros.append(zeros: min(segmentBytes, 1 << 18))
         for offset in stride(from: 0, to: segmentBytes, by: zeros.count) { try file.write(zeros.bytes, at: offset) }
@@ -219,7 +224,8 @@ package final class LogStore: Sendable {
         private let store: LogStore
 
         fileprivate init(_ files: [String], _ store: LogStore, _ pins: inout [String: Int]) {
-            (self.files, self.store) = (files, store)
+            self.files = files
+            self.store = store
             for file in files { pins[file, default: 0] += 1 }
         }
 
@@ -274,9 +280,8 @@ package final class LogStore: Sendable {
         let name = state.withLock { $0.spares.removeLast() }
         let segment = Segment(
             file: name, number: (manifest.tail?.segment.number ?? 0) + 1, directory: manifest.identity)
-        let (file, tail) = (
-            try disk.open(name, forWriting: true, isDirect: true), Manifest.Tail(segment: segment, size: segmentBytes)
-        )
+        let file = try disk.open(name, forWriting: true, isDirect: true)
+        let tail = Manifest.Tail(segment: segment, size: segmentBytes)
         // The process that filled the file may have died before it was durable.
         if hadSpare { try file.sync() }
         manifest.tail = tail

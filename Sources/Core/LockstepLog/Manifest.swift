@@ -3,7 +3,10 @@ package struct LogOwner: Sendable, Hashable, Codable {
     package let cluster: String
     package let node: String
 
-    package init(cluster: String, node: String) { (self.cluster, self.node) = (cluster, node) }
+    package init(cluster: String, node: String) {
+        self.cluster = cluster
+        self.node = node
+    }
 }
 
 /// A history of a group that was deleted. A later group of the same name has another origin.
@@ -14,7 +17,10 @@ package struct DeletedHistory: Sendable, Hashable, Codable {
     package let group: String
     package let origin: UInt64
 
-    package init(group: String, origin: UInt64) { (self.group, self.origin) = (group, origin) }
+    package init(group: String, origin: UInt64) {
+        self.group = group
+        self.origin = origin
+    }
 }
 
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
@@ -52,7 +58,10 @@ package struct Manifest: Sendable, Codable {
     }
 
     /// Creates the manifest of an empty directory.
-    package init(owner: LogOwner, identity: UInt64) { (self.owner, self.identity) = (owner, identity) }
+    package init(owner: LogOwner, identity: UInt64) {
+        self.owner = owner
+        self.identity = identity
+    }
 
     /// The names of the files that are in use.
     package var files: Set<String> {
@@ -114,6 +123,7 @@ package struct ManifestCoding: Sendable {
 
     package init(encode: @escaping @Sendable (Manifest) -> [UInt8], decode: @escaping @Sendable ([UInt8]) -> Manifest?)
     {
-        (self.encode, self.decode) = (encode, decode)
+        self.encode = encode
+        self.decode = decode
     }
 }

@@ -57,7 +57,10 @@ package struct Segment: Sendable, Hashable, Codable {
 
         init(_ segment: Segment, _ range: Range<Int>, on disk: any Disk, into buffer: BlockBuffer) throws(LogError) {
             try disk.open(segment.file, forWriting: false, isDirect: true).read(range, into: buffer)
-            (self.segment, self.buffer, blockBytes, base) = (segment, buffer, disk.blockBytes, range.lowerBound)
+            self.segment = segment
+            self.buffer = buffer
+            blockBytes = disk.blockBytes
+            base = range.lowerBound
         }
 
         /// The offset of the next batch in the file.
@@ -81,7 +84,8 @@ package struct Segment: Sendable, Hashable, Codable {
                 (headerSize...buffer.count - cursor).contains(size),
                 buffer[word: cursor + 40] == buffer.checksum(of: cursor + headerSize..<cursor + size)
             else { return nil }
-            var (items, next) = ([Item](), cursor + headerSize)
+            var items = [Item]()
+            var next = cursor + headerSize
             while case let start = next + recordHeaderSize, start <= cursor + size {
                 guard case let count = Int(clamping: buffer[word: next + 8]), count <= cursor + size - start else {
                     return nil

@@ -68,7 +68,9 @@ struct SegmentCache: Sendable {
         if mustRead {
             let read = read(segment)
             contents.state.withLock { state in
-                (state.segments[segment], state.bytes, state.wasUsed) = (read, state.bytes + read.bytes, true)
+                state.bytes = state.bytes + read.bytes
+                state.segments[segment] = read
+                state.wasUsed = true
                 state.beingRead.remove(segment)
             }
         }
@@ -78,7 +80,8 @@ struct SegmentCache: Sendable {
     }
 
     private func read(_ segment: Segment) -> SegmentContents {
-        var (extents, starts) = ([GroupHistory.Extent](), [UInt64: UInt64]())
+        var extents = [GroupHistory.Extent]()
+        var starts = [UInt64: UInt64]()
         for history in store.manifest.groups.values {
             let start = history.snapshots.last?.position.index ?? 0
             for extent in history.extents where extent.segment == segment && extent.end > start {

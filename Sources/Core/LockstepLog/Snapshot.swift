@@ -50,7 +50,8 @@ package final class SnapshotWriter: @unchecked Sendable {
     init(_ pin: LogStore.Pin, at position: LogPosition, over layers: [Snapshot.Layer], on disk: any Disk)
         throws(LogError)
     {
-        (self.pin, self.disk) = (pin, disk)
+        self.pin = pin
+        self.disk = disk
         snapshot = Snapshot(position: position, layers: layers + [Snapshot.Layer(file: pin.files[0])])
         file = try disk.open(pin.files[0], forWriting: true, isDirect: false)
     }
@@ -86,14 +87,16 @@ package struct SnapshotReader: Sendable {
     private var checksum: UInt64 = 0
 
     init(_ layer: Snapshot.Layer, on disk: any Disk) throws(LogError) {
-        (self.layer, path) = (layer, "\(disk.path)/\(layer.file)")
+        path = "\(disk.path)/\(layer.file)"
+        self.layer = layer
         file = try disk.open(layer.file, forWriting: false, isDirect: false)
     }
 
     /// Returns the next frame; nil behind the last.
     package mutating func next() throws(LogError) -> [UInt8]? {
         guard offset < layer.bytes else { return nil }
-        let (buffer, header) = (BlockBuffer(), Snapshot.frameHeaderSize)
+        let buffer = BlockBuffer()
+        let header = Snapshot.frameHeaderSize
         try file.read(offset..<offset + header, into: buffer)
         guard buffer.count == header, buffer[word: 8] <= layer.bytes - offset - header else { throw damage }
         let end = offset + header + Int(buffer[word: 8])
@@ -101,7 +104,8 @@ package struct SnapshotReader: Sendable {
         guard buffer.count == end - offset, buffer[word: 0] == buffer.checksum(of: 8..<buffer.count, after: checksum),
             end < layer.bytes || buffer[word: 0] == layer.checksum
         else { throw damage }
-        (offset, checksum) = (end, buffer[word: 0])
+        offset = end
+        checksum = buffer[word: 0]
         return Array(buffer[header..<buffer.count])
     }
 

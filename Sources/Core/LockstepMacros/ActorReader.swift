@@ -60,7 +60,8 @@ struct ActorReader {
 
     private mutating func restart() {
         var next = ActorReader(declaration, marked: attribute, in: surroundings, place: place)
-        (next.overloads, next.ambiguous) = (overloads, ambiguous)
+        next.overloads = overloads
+        next.ambiguous = ambiguous
         self = next
     }
 

@@ -21,7 +21,9 @@ struct DistributedProperty {
             getter = only
         default: getter = nil
         }
-        (self.variable, self.name, self.type) = (variable, name, type)
+        self.variable = variable
+        self.name = name
+        self.type = type
     }
 
     /// The mistake that prevents replicating the property, although the compiler accepts it.

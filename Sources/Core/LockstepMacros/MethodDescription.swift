@@ -61,7 +61,8 @@ struct MethodDescription {
         fullName = function.fullName
         kind = function.attributes.has("Direct") ? .direct : function.attributes.has("Query") ? .query : .update
         let clause = function.signature.effectSpecifiers?.throwsClause
-        (canThrow, failure) = (clause != nil, clause?.type?.trimmedDescription)
+        canThrow = clause != nil
+        failure = clause?.type?.trimmedDescription
         parameters = function.signature.parameterClause.parameters.enumerated().map { index, parameter in
             Parameter(parameter, index: index)
         }
@@ -73,7 +74,8 @@ struct MethodDescription {
         result = returned.flatMap { $0.isVoid ? nil : $0.trimmedDescription }
         preamble = function.leadingTrivia.documentation + function.attributes.carriedOver
         isDeprecated = function.attributes.deprecate
-        (since, keys) = (function.attributes.since, function.keyNames)
+        since = function.attributes.since
+        keys = function.keyNames
         access = function.modifiers.accessInHandle
     }
 
@@ -86,7 +88,8 @@ struct MethodDescription {
         fullName = "\(name.withoutBackticks)()"
         kind = .query
         let clause = property.getter?.effectSpecifiers?.throwsClause
-        (canThrow, failure) = (clause != nil, clause?.type?.trimmedDescription)
+        canThrow = clause != nil
+        failure = clause?.type?.trimmedDescription
         parameters = []
         typedName = "\(fullName)()"
         isOverloaded = false

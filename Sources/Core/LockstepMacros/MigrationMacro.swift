@@ -32,7 +32,8 @@ struct MigrationDescription {
             function.modifiers.contains("static"),
             let level = attribute.level
         else { return nil }
-        (self.attribute, self.level) = (attribute, level)
+        self.attribute = attribute
+        self.level = level
         name = function.name.text
         let label = function.signature.parameterClause.parameters.first?.firstName.text ?? "_"
         reference = "\(name)(\(label):)"

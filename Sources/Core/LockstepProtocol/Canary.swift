@@ -10,7 +10,10 @@ package struct Canary: Sendable {
     /// the message in its memory, which the members of one host can read after its process has ended.
     package let announces: Bool
 
-    package init(place: Int, announces: Bool) { (self.place, self.announces) = (place, announces) }
+    package init(place: Int, announces: Bool) {
+        self.place = place
+        self.announces = announces
+    }
 }
 
 /// The progress of a canary as one growing counter: twice the position below which it has survived all messages, plus 1 if it has

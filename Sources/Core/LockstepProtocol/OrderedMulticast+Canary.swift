@@ -69,7 +69,8 @@ extension OrderedMulticast {
     package mutating func noteSurvived() throws(ProtocolError) {
         guard isAhead, stage == .running else { return }
         // Stable rounds without a message may lie behind the last one.
-        (isAhead, restedAt) = (false, cursor)
+        isAhead = false
+        restedAt = cursor
         row.canaryStep = CanaryStep(survived: cursor).count
         if hasAnnouncements {
             if let next = try nextStableMessage() { announce(next) }

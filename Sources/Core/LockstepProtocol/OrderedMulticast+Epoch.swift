@@ -32,7 +32,8 @@ extension OrderedMulticast {
     package mutating func end(at trim: UInt64) throws(ProtocolError) {
         precondition(stage == .wedged, "a shard must be wedged before it ends")
         guard cursor <= trim || delivery == .senders, trim <= row.received else { throw .wrongTrim(trim) }
-        (stage, cleared) = (.trimmed, .max)
+        stage = .trimmed
+        cleared = .max
         stable = rules.contains(.drop) ? trim : row.received
     }
 
@@ -69,7 +70,8 @@ extension OrderedMulticast {
         precondition(stage == .trimmed, "what is dropped is known when the epoch has ended")
         guard let sendingPlace else { return }
         while let round = try sources[sendingPlace].reader.nextRound(below: row.sent) {
-            let (sender, position) = (layout.me, position(round, sendingPlace))
+            let sender = layout.me
+            let position = position(round, sendingPlace)
             _ = sources[sendingPlace].reader.take(upTo: 1) {
                 body(Message(sender: sender, position: position, payload: $0))
             }
@@ -91,7 +93,8 @@ extension OrderedMulticast {
     package mutating func skip(to position: UInt64, _ note: (Message) -> Void = { _ in }) throws(ProtocolError) {
         observe()
         let all = max(stable, position)
-        (stable, cleared) = (position, max(cleared, position))
+        stable = position
+        cleared = max(cleared, position)
         while try take(upTo: .max, { note($1) }) > 0 {}
         stable = all
     }

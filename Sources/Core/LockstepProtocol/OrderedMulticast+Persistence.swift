@@ -12,7 +12,8 @@ extension OrderedMulticast {
 
     /// Returns each member's received position plus its persisted index. Only the disks of `holders` count as behind.
     package func progressByMember(holders: UInt64) -> [UInt64] {
-        var (progress, most) = (receivedByMember, persisted(by: holders).upperBound)
+        var progress = receivedByMember
+        let most = persisted(by: holders).upperBound
         for (member, index) in others.map({ ($0.member, count($0.canaryStep)) }) + [(layout.me, row.canaryStep)] {
             progress[member] += holders >> member & 1 == 1 ? index : most
         }
@@ -23,7 +24,8 @@ extension OrderedMulticast {
     ///
     /// - Parameter members: One bit for each place in the shard.
     package func persisted(by members: UInt64) -> ClosedRange<UInt64> {
-        var (least, most) = (row.canaryStep, row.canaryStep)
+        var least = row.canaryStep
+        var most = row.canaryStep
         for other in others where members >> other.member & 1 == 1 {
             (least, most) = (min(least, count(other.canaryStep)), max(most, count(other.canaryStep)))
         }
@@ -46,10 +48,12 @@ extension OrderedMulticast {
     ///
     /// - Parameter members: One bit for each place in the shard.
     package func marked(by members: UInt64) -> ClosedRange<UInt64> {
-        var (least, most) = (marks?.own ?? 0, marks?.own ?? 0)
+        var least = marks?.own ?? 0
+        var most = marks?.own ?? 0
         for other in others where members >> other.member & 1 == 1 {
             let index = count(other.load(CounterRow.marked))
-            (least, most) = (min(least, index), max(most, index))
+            least = min(least, index)
+            most = max(most, index)
         }
         return least...most
     }

@@ -13,7 +13,10 @@ extension OrderedMulticast {
 
     /// Receives only messages that ``screen(_:)`` has accepted. To be called before the first turn.
     package mutating func beginScreening() {
-        if rules.contains(.screen) { (screening.readers, screened) = (sources.map(\.reader), 0) }
+        if rules.contains(.screen) {
+            screening.readers = sources.map(\.reader)
+            screened = 0
+        }
     }
 
     /// True if rounds were filled that ``screen(_:)`` has still to read.

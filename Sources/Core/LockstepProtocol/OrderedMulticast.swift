@@ -394,7 +394,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             _ = run.take(1, of: &sources[run.place], every: 1, from: 0) { taken = copies?.value.copy($1) ?? $1 }
             return run.isDamaged || run.findNext(in: sources, stable: stable)
         }
-        (cursor, paddedBelow) = (run.cursor, run.paddedBelow)
+        cursor = run.cursor
+        paddedBelow = run.paddedBelow
         if run.isDamaged { hasMoreFilled = true }
         if !isMoreLeft { try rest() }
         return (taken, isMoreLeft)
@@ -454,7 +455,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
                     ? taken : run.take(min(room, run.wanted), of: &sources[run.place], every: 1, from: count, body)
             }
         }
-        (cursor, paddedBelow) = (run.cursor, run.paddedBelow)
+        cursor = run.cursor
+        paddedBelow = run.paddedBelow
         // Messages before a damaged record are handed over; the next scan finds the damage again.
         if run.isDamaged { hasMoreFilled = true }
         if count < countMax, !run.isDamaged { try rest() }
@@ -480,11 +482,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// Finds the ring with the next message; false if none may be delivered.
         @inline(__always)
         mutating func findNext(in sources: UnsafeMutableBufferPointer<Source>, stable: UInt64) -> Bool {
-            var (least, second) = (UInt64.max, UInt64.max)
+            var least = UInt64.max
+            var second = UInt64.max
             for candidate in sources.indices {
                 let next = sources[candidate].next
                 if next < least {
-                    (least, second) = (next, least)
+                    second = least
+                    least = next
                     place = candidate
                     if !keepsOrder && least < stable { break }
                 } else {
@@ -510,7 +514,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             guard keepsOrder, isInterleaved else { return 0 }
             let start = position
             let end = start &+ places
-            var (activeSenders, bound, rounds) = (0, deliverable, Int.max)
+            var activeSenders = 0
+            var bound = deliverable
+            var rounds = Int.max
             for source in sources {
                 if source.next < end {
                     activeSenders &+= 1
@@ -616,7 +622,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Reads the other members' counter rows. Returns the end of the rounds in use, and the least received position.
     @inline(__always)
     private mutating func readRows() -> (messagesBelow: UInt64, received: UInt64) {
-        var (messagesBelow, received) = (UInt64(0), UInt64.max)
+        var messagesBelow = UInt64(0)
+        var received = UInt64.max
         for index in others.indices {
             others[index].look(tag)
             received = min(received, count(others[index].received))

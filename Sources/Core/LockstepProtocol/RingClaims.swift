@@ -19,7 +19,8 @@ package struct Claim: Hashable, Sendable {
 
     /// Creates padding, or the rest of a claim whose first messages have been committed: it may only be abandoned.
     fileprivate init(rest: Range<UInt64>, count: Int) {
-        (start, end) = (rest.lowerBound, rest.upperBound)
+        start = rest.lowerBound
+        end = rest.upperBound
         self.count = count
         payloadSize = 0
     }

@@ -189,7 +189,8 @@ struct RingWriter {
         writeEndMarker()
         let start = place(published)
         let end = start + Int(written - published) + Record.headerSize
-        (published, isStartPublished) = (written, true)
+        published = written
+        isStartPublished = true
         push(ring.lowerBound + start..<ring.lowerBound + min(end, ring.count))
         if end > ring.count { push(ring.lowerBound..<ring.lowerBound + end - ring.count) }
     }

@@ -15,7 +15,8 @@ final class DemoKilling {
     private static let pause = Duration.seconds(1)
 
     init(members count: Int, seconds: Int, callers: Int) throws {
-        (self.count, self.seconds) = (count, seconds)
+        self.count = count
+        self.seconds = seconds
         Terminal.writeLine(
             "\(count.spelled.capitalizedFirst) processes find each other. One of them is killed each second.")
         // On a busy host, live members may be suspected.

@@ -13,7 +13,10 @@ struct DemoLoad {
     private let meter = DemoMeter()
 
     init(node: Node, name: String, seconds: Int, callers: Int) {
-        (self.node, self.name, self.seconds, self.callers) = (node, name, seconds, callers)
+        self.node = node
+        self.name = name
+        self.seconds = seconds
+        self.callers = callers
     }
 
     func run() async throws {

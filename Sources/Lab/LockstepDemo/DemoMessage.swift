@@ -69,10 +69,18 @@ extension DemoProgress {
 
 extension DemoResult {
     fileprivate init(_ fields: inout MessageFields) {
-        (view, rank, members) = (fields.take("view"), fields.take("rank"), fields.take("members"))
-        (updates, hash, calls) = (fields.take("updates"), fields.take("hash"), fields.take("calls"))
-        (rate, p50, p99) = (fields.take("rate"), fields.take("p50"), fields.take("p99"))
-        (max, refused, failures) = (fields.take("max"), fields.take("refused"), fields.take("failures"))
+        view = fields.take("view")
+        rank = fields.take("rank")
+        members = fields.take("members")
+        updates = fields.take("updates")
+        hash = fields.take("hash")
+        calls = fields.take("calls")
+        rate = fields.take("rate")
+        p50 = fields.take("p50")
+        p99 = fields.take("p99")
+        max = fields.take("max")
+        refused = fields.take("refused")
+        failures = fields.take("failures")
     }
 
     fileprivate var fields: [(String, UInt64)] {

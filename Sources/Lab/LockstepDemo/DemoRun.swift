@@ -19,7 +19,10 @@ final class DemoRun {
 
     init(members count: Int, seconds: Int, callers: Int, monitoring: Int?, display: any DemoDisplay) {
         self.monitoring = monitoring
-        (self.count, self.seconds, self.callers, self.display) = (count, seconds, callers, display)
+        self.count = count
+        self.seconds = seconds
+        self.callers = callers
+        self.display = display
     }
 
     /// Shows everything from the first line to the verdict, which is the exit code.

@@ -58,9 +58,16 @@ package final class Fleet {
             isOverTCP: Bool = false, usesCanary: Bool = false, dataFolder: TemporaryFolder? = nil
         ) {
             self.dataFolder = dataFolder
-            (self.members, self.pollers, self.callers, self.tolerated) = (members, pollers, callers, tolerated)
-            (self.sharesMore, self.mixesCalls, self.clients) = (sharesMore, mixesCalls, clients)
-            (self.stateBytes, self.isOverTCP, self.usesCanary) = (stateBytes, isOverTCP, usesCanary)
+            self.members = members
+            self.pollers = pollers
+            self.callers = callers
+            self.tolerated = tolerated
+            self.sharesMore = sharesMore
+            self.mixesCalls = mixesCalls
+            self.clients = clients
+            self.stateBytes = stateBytes
+            self.isOverTCP = isOverTCP
+            self.usesCanary = usesCanary
         }
     }
 
@@ -92,7 +99,8 @@ package final class Fleet {
     package static func name(of member: Int) -> String { "m\(member)" }
 
     private func start(_ number: Int) throws {
-        let (name, address) = (Self.name(of: number), address(of: number))
+        let name = Self.name(of: number)
+        let address = address(of: number)
         // A newcomer asks the members that run, and members of the first view ask each other.
         let seeds = number < setup.members ? firstAddresses : members.prefix(setup.members).map(\.address)
         let words = MemberArguments.words([

@@ -38,7 +38,8 @@ struct FleetAccount: Codable {
         if sequence > entry.sequence + 1 { skipped += sequence - entry.sequence - 1 }
         digest = Self.digest(of: sequence, by: caller, after: digest)
         if sequence > entry.sequence || isAgain {
-            (entry.sequence, entry.attempt) = (sequence, attempt)
+            entry.sequence = sequence
+            entry.attempt = attempt
             entry.results[Int(sequence) % Self.resultsKept] = digest
         }
         callers[caller] = entry

@@ -41,8 +41,12 @@ package struct FleetCall: Hashable {
     package init(
         part: Part, action: Action, name: UInt64, argument: UInt64 = 0, value: UInt64 = 0, version: UInt64 = 0
     ) {
-        (self.part, self.action, self.name) = (part, action, name)
-        (self.argument, self.value, self.version) = (argument, value, version)
+        self.part = part
+        self.action = action
+        self.name = name
+        self.argument = argument
+        self.value = value
+        self.version = version
     }
 }
 
@@ -53,5 +57,8 @@ package struct FleetAnswer: Hashable {
     /// The version of the value read.
     package var version: UInt64 = 0
 
-    package init(output: UInt64 = 0, version: UInt64 = 0) { (self.output, self.version) = (output, version) }
+    package init(output: UInt64 = 0, version: UInt64 = 0) {
+        self.output = output
+        self.version = version
+    }
 }

@@ -18,7 +18,8 @@ package struct FleetClientProcess {
         let arguments = MemberArguments(words)
         try arguments.endWithParent()
         configuration = ClientConfiguration(cluster: try arguments.text("cluster"))
-        (configuration.seeds, configuration.security) = (try arguments.addresses("seeds"), .plaintext)
+        configuration.seeds = try arguments.addresses("seeds")
+        configuration.security = .plaintext
         callers = try arguments.number("callers")
         isStrict = try arguments.text("strict") == "1"
         // On a busy host, a false suspicion would fail queries.

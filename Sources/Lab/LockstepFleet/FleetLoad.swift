@@ -19,7 +19,10 @@ final class FleetLoad: Sendable {
     /// - Parameter isMixed: True if every second caller has several updates in flight, and the others also make
     ///   queries. Otherwise each caller awaits one update before it makes the next.
     init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool, isStrict: Bool) throws {
-        (self.ledger, self.callers, self.isMixed, self.isStrict) = (ledger, callers, isMixed, isStrict)
+        self.ledger = ledger
+        self.callers = callers
+        self.isMixed = isMixed
+        self.isStrict = isStrict
         sheet = try FleetSheet()
     }
 
@@ -76,7 +79,9 @@ final class FleetLoad: Sendable {
                 }
             } catch let error as LockstepError where tolerates(error) {
                 switch error.code {
-                case .outcomeUnknown: (attempt, doubted) = (attempt + 1, known)
+                case .outcomeUnknown:
+                    attempt = attempt + 1
+                    doubted = known
                 // The update has not run, so the ledger must not have it, unless it ran in an earlier attempt.
                 case .replicaCrashed: if doubted == known { attempt += 1 }
                 // A client's member was killed during a query, which has changed nothing.

@@ -3,7 +3,10 @@ struct FleetMeetings {
     private let records: [FleetRecord]
     private let parties: Int
 
-    init(_ records: [FleetRecord], parties: Int) { (self.records, self.parties) = (records, parties) }
+    init(_ records: [FleetRecord], parties: Int) {
+        self.records = records
+        self.parties = parties
+    }
 
     // MARK: - Barriers
 

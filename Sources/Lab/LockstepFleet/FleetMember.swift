@@ -33,7 +33,10 @@ package struct FleetMember {
 
     /// - Parameter sharesMore: True if its clients do more than updates, which leaves little time for updates.
     package init(name: String, address: String, process: ChildProcess, callers: Int, sharesMore: Bool) {
-        (self.name, self.address, self.process, self.callers) = (name, address, process, callers)
+        self.name = name
+        self.address = address
+        self.process = process
+        self.callers = callers
         resultsAtWork = sharesMore ? 20 : 200
         replica = FleetVerdict.Replica(name: name)
     }
@@ -45,18 +48,25 @@ package struct FleetMember {
     }
 
     /// Starts tracking the longest pause that ends after `time`.
-    package mutating func watchPauses(endingAfter time: Int64) { (watchedSince, longestPause) = (time, 0) }
+    package mutating func watchPauses(endingAfter time: Int64) {
+        watchedSince = time
+        longestPause = 0
+    }
 
     private mutating func read(_ line: String) {
         switch FleetMessage(line) {
         case .begins(let descriptor): open(Int32(clamping: descriptor))
-        case .view(let view): (self.view, resultsBefore) = (view, results)
+        case .view(let view):
+            self.view = view
+            resultsBefore = results
         case .caller(let caller, let sequence): replica.sequences[caller] = sequence
         case .result(let update, let result): replica.results[update] = result
         case .effect(let update, let version): effects.note(update, version: version)
         case .call(let number, let call, let time): history.note(call, as: number, at: time)
         case .answer(let number, let answer, let time): history.note(answer, to: number, at: time)
-        case .end(let end): (replica.end, hasEnded) = (end, true)
+        case .end(let end):
+            replica.end = end
+            hasEnded = true
         case nil: note(line)
         }
     }

@@ -80,7 +80,9 @@ package struct FleetEnd: Equatable {
 
 extension FleetView {
     fileprivate init(_ fields: inout MessageFields) {
-        (number, rank, members) = (fields.take("number"), fields.take("rank"), fields.take("members"))
+        number = fields.take("number")
+        rank = fields.take("rank")
+        members = fields.take("members")
     }
 
     fileprivate var fields: [(String, UInt64)] {
@@ -90,7 +92,9 @@ extension FleetView {
 
 extension FleetEnd {
     fileprivate init(_ fields: inout MessageFields) {
-        (hash, repeated, skipped) = (fields.take("hash"), fields.take("repeated"), fields.take("skipped"))
+        hash = fields.take("hash")
+        repeated = fields.take("repeated")
+        skipped = fields.take("skipped")
     }
 
     fileprivate var fields: [(String, UInt64)] {

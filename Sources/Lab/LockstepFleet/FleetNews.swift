@@ -21,7 +21,8 @@ struct FleetNews {
         for record in heard {
             let news = record.answers.map(\.answer.output)
             for (one, other) in zip(news, news.dropFirst()) {
-                let (behind, before) = (next.updateValue(other, forKey: one), previous.updateValue(one, forKey: other))
+                let behind = next.updateValue(other, forKey: one)
+                let before = previous.updateValue(one, forKey: other)
                 guard behind ?? other == other, before ?? one == one else {
                     throw FleetFlaw("\(one) is followed by \(other), but a listener hears another item there.")
                 }
@@ -30,14 +31,18 @@ struct FleetNews {
         var inOrder = 0
         for first in next.keys where previous[first] == nil {
             var place = next[first]
-            while let here = place { (place, inOrder) = (next[here], inOrder + 1) }
+            while let here = place {
+                place = next[here]
+                inOrder = inOrder + 1
+            }
         }
         guard inOrder == next.count else { throw FleetFlaw("Some hear in one order what others hear in another.") }
     }
 
     private func check(_ hearing: FleetRecord) throws(FleetFlaw) {
         var known: Set<UInt64> = []
-        var (latest, version) = (UInt64.min, UInt64.min)
+        var latest = UInt64.min
+        var version = UInt64.min
         for (answer, time) in hearing.answers {
             guard let saying = published[answer.output], saying.began <= time else {
                 throw FleetFlaw("A listener hears \(answer.output), which was not yet published.")
@@ -46,7 +51,8 @@ struct FleetNews {
             guard saying.ended.map({ $0 >= latest }) ?? true, answer.version >= version else {
                 throw FleetFlaw("\(answer.output) is heard behind what was said later.")
             }
-            (latest, version) = (max(latest, saying.began), answer.version)
+            latest = max(latest, saying.began)
+            version = answer.version
         }
         // A listener must have every item published after it began and before the last item that it received.
         guard let last = hearing.answers.last.flatMap({ published[$0.answer.output] }) else { return }

@@ -42,7 +42,8 @@ package struct FleetSheet: Sendable {
 
     /// Notes that a caller has the result of an update. All callers of a member are on one thread.
     package func note(_ sequence: UInt64, _ result: UInt64, by caller: Int) {
-        let (region, now) = (memory.region, lockstep_monotonic_ns())
+        let region = memory.region
+        let now = lockstep_monotonic_ns()
         region.store(result, at: Self.result(of: sequence, by: caller))
         region.storeReleasing(sequence, at: Self.acknowledged(by: caller))
         let before = Int64(region.load(Self.latest))

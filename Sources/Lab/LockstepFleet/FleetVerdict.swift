@@ -43,7 +43,8 @@ package struct FleetVerdict {
             replica.results.count { update, result in told[update].map { $0 != result } ?? false }
         }
         wrong = wrongAnswers + UInt64(wrongResults.max() ?? 0)
-        (checked, flaw) = (history.count, history.flaw ?? effectFlaw)
+        checked = history.count
+        flaw = history.flaw ?? effectFlaw
         acknowledged = callers.reduce(0) { $0 + $1.sequence }
         let missing = replicas.map { replica in
             callers.reduce(UInt64(0)) { missing, call in

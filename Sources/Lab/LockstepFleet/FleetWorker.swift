@@ -33,17 +33,22 @@ package struct FleetWorker {
         configuration.regionBytes = 1 << 30
         configuration.pollers = .count(try arguments.number("pollers"))
         if let address = NodeAddress(try arguments.text("listen")) {
-            (configuration.fabric, configuration.listen) = (.tcp(.plaintext), address)
+            configuration.fabric = .tcp(.plaintext)
+            configuration.listen = address
             configuration.seeds = try arguments.addresses("seeds")
         }
         if case let directory = try arguments.text("data"), !directory.isEmpty {
             configuration.dataDirectory = directory
             // Longer than the parent waits: a member that gave up would be started again, which would hide a hang.
-            (configuration.joinTimeout, configuration.callTimeout) = (.seconds(120), .seconds(120))
+            configuration.joinTimeout = .seconds(120)
+            configuration.callTimeout = .seconds(120)
         }
         isStrict = try arguments.text("strict") == "1"
         // On a busy host, a false suspicion would fail calls.
-        if isStrict { (configuration.failureTimeout, configuration.diskTimeout) = (.seconds(1), .seconds(60)) }
+        if isStrict {
+            configuration.failureTimeout = .seconds(1)
+            configuration.diskTimeout = .seconds(60)
+        }
         // A soak stops the same member many times a minute, and waits for its return each time.
         configuration.quarantineTime = .zero
         self.configuration = configuration

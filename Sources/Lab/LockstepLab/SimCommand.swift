@@ -191,35 +191,45 @@ struct SimCommand: AsyncParsableCommand {
         switch subject {
         case .multicast(let rules):
             let result = Simulation(seed: seed, rules: rules, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .cluster(let rules, let faults):
             let result = ClusterSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .raw(let rules, let faults):
             let result = ClusterSimulation(rawSeed: seed, faults: faults, rules: rules, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .durable(let rules, let faults):
             let result = DurableSimulation(seed: seed, faults: faults, rules: rules, drifts: drift, isTraced: true)
                 .run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .recovery(let rules, let faults):
             let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .lasting(let rules):
             let result = LastingSimulation(seed: seed, rules: rules, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .coordination(let flaw, let faults):
             let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .shards(let flaw, let faults):
             let result = ShardSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .collectives(let flaw, let faults):
             let result = ClusterSimulation(collectiveSeed: seed, faults: faults, flaw: flaw, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         case .byzantine(let flaw):
             let result = ByzantineSimulation(seed: seed, flaw: flaw, isTraced: true).run()
-            (trace, violation) = (result.trace, result.violation)
+            trace = result.trace
+            violation = result.violation
         }
         for line in trace { print(line) }
         return violation != nil

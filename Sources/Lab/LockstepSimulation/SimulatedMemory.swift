@@ -11,7 +11,9 @@ package final class SimulatedMemory {
     init(_ region: Region, of owner: AnyObject) {
         let bytes = region.bytes(0..<region.size)
         guard let base = bytes.baseAddress else { preconditionFailure("a region has memory") }
-        (self.base, size, self.owner) = (base, bytes.count, owner)
+        self.base = base
+        size = bytes.count
+        self.owner = owner
     }
 
     /// Zeroed memory.

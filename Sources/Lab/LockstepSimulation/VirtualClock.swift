@@ -78,7 +78,8 @@ struct EventHeap {
     }
 
     private func earlierChild(of parent: Int) -> Int? {
-        let (left, right) = (2 * parent + 1, 2 * parent + 2)
+        let left = 2 * parent + 1
+        let right = 2 * parent + 2
         guard left < events.count else { return nil }
         return right < events.count && Event.precedes(events[right], events[left]) ? right : left
     }

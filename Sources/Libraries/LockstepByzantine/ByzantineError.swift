@@ -19,7 +19,10 @@ public struct ByzantineError: Error, Sendable, CustomStringConvertible {
     /// The cause and the fix.
     public let message: String
 
-    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
 
     /// The code and the message.
     public var description: String { "\(code): \(message)" }

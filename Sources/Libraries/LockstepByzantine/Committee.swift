@@ -16,7 +16,9 @@ public struct Committee: Sendable, Hashable, Codable {
 
         /// Creates the description of a party.
         public init(_ name: String, key: PublicKey, at addresses: [NodeAddress]) {
-            (self.name, self.key, self.addresses) = (name, key, addresses)
+            self.name = name
+            self.key = key
+            self.addresses = addresses
         }
     }
 
@@ -30,7 +32,9 @@ public struct Committee: Sendable, Hashable, Codable {
 
     /// Creates a committee.
     public init(_ name: String, parties: [Party], clients: Set<PublicKey>) {
-        (self.name, self.parties, self.clients) = (name, parties, clients)
+        self.name = name
+        self.parties = parties
+        self.clients = clients
     }
 
     /// The number of parties that may lie: f.

@@ -56,7 +56,8 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
         var signed = SignedRequest(client: client, number: try RequestNumbers.begin(for: client, in: rules), body: body)
         defer { RequestNumbers.end(for: client, in: rules) }
         signed.signature = Cryptography.signing(with: key)(rules.text(of: signed.statement))
-        let (promise, deadline) = (calls.eventLoop.makePromise(of: [UInt8]?.self), timeout.deadline)
+        let promise = calls.eventLoop.makePromise(of: [UInt8]?.self)
+        let deadline = timeout.deadline
         calls.eventLoop.execute { [calls, signed] in calls.value.begin(signed, of: key, deadline: deadline, promise) }
         let reply = try await withTaskCancellationHandler {
             try await promise.futureResult.get()

@@ -39,7 +39,10 @@ public struct Statement: Sendable, Hashable, Codable, CustomStringConvertible {
     public let digest: [UInt8]
 
     package init(_ kind: Kind, view: UInt64 = 0, sequence: UInt64 = 0, digest: Digest = []) {
-        (self.kind, self.view, self.sequence, self.digest) = (kind, view, sequence, digest)
+        self.kind = kind
+        self.view = view
+        self.sequence = sequence
+        self.digest = digest
     }
 
     /// The statement as text, such as `proposal of 3fa2b1c0 as number 7 in view 0`.
@@ -69,7 +72,10 @@ public struct Evidence: Sendable, Hashable, Codable {
     package let first: Signed
     package let second: Signed
 
-    package init(_ first: Signed, _ second: Signed) { (self.first, self.second) = (first, second) }
+    package init(_ first: Signed, _ second: Signed) {
+        self.first = first
+        self.second = second
+    }
 
     /// The two statements.
     public var statements: [Statement] { [first.statement, second.statement] }

@@ -63,7 +63,8 @@ public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
             throw ByzantineError(
                 .invalidConfiguration, "A private key must be 64 hexadecimal digits. Use the `secret` of a key.")
         }
-        (self.seed, publicKey) = (seed, PublicKey(bytes: key))
+        self.seed = seed
+        publicKey = PublicKey(bytes: key)
     }
 
     /// The key as 64 hexadecimal digits. Keep the text in a file that only its owner can read.

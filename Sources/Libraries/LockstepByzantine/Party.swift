@@ -91,7 +91,8 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             try await Self.listen(at: address, for: gateway)
             var options = GroupOptions(durability: .everyMember)
             // A checkpoint encodes the whole machine. Changes are only the messages on their way to the gateway.
-            (options.execution, options.changesKept) = (.dedicatedThread, 64)
+            options.execution = .dedicatedThread
+            options.changesKept = 64
             let rules = Constitution(committee)
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
@@ -107,7 +108,9 @@ public final class Party<Machine: AgreedMachine>: Sendable {
                         metadata: ["key": "\(key)"])
                 }
             }
-            (self.committee, self.log, first) = (committee, log, machine)
+            self.committee = committee
+            self.log = log
+            first = machine
             work = Task {
                 await PartyWork(
                     of: committee, leaderTimeout: leaderTimeout, node: node, log: log, gateway: gateway, wakes: wakes,

@@ -27,10 +27,13 @@ public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
     /// Returns the part of ``sum`` that an element contributes at an index.
     @inlinable
     static func term(_ element: Element, at index: Int) -> UInt64 {
-        var (term, power, rest) = (LockstepCollections.digest(of: element), base, index)
+        var term = LockstepCollections.digest(of: element)
+        var power = base
+        var rest = index
         while rest > 0 {
             if rest & 1 == 1 { term &*= power }
-            (power, rest) = (power &* power, rest >> 1)
+            power = power &* power
+            rest = rest >> 1
         }
         return term
     }

@@ -23,7 +23,10 @@ public struct CollectiveError: Error, Sendable, Hashable, Codable, CustomStringC
     /// The cause, and what to do about it.
     public let message: String
 
-    package init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    package init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
 
     /// The code and the message.
     public var description: String { "\(code): \(message)" }

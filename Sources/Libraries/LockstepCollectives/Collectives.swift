@@ -18,7 +18,8 @@ public final class Collectives: Sendable {
         let repeatsAttempts: Bool
 
         package init(oneRoundBytesMax: Int = 1 << 17, repeatsAttempts: Bool = true) {
-            (self.oneRoundBytesMax, self.repeatsAttempts) = (oneRoundBytesMax, repeatsAttempts)
+            self.oneRoundBytesMax = oneRoundBytesMax
+            self.repeatsAttempts = repeatsAttempts
         }
     }
 
@@ -34,20 +35,29 @@ public final class Collectives: Sendable {
         self.tuning = tuning
         var options = GroupOptions()
         // Inputs travel as bytes, which all programs decode alike.
-        (options.build, options.needsReplica, options.poller) = (0, true, 0)
+        options.build = 0
+        options.needsReplica = true
+        options.poller = 0
         // An operation adds nothing to the state for long, and a refusal would cost its participant's place.
         options.allowedAtMemoryLimit = ["contribute", "leave", "expire"]
         let mailboxes = Mailboxes()
         teams = try await host.host(Teams.group, placement: .everyone, options: options) {
             Teams(mailboxes, actorSystem: $0)
         }
-        (self.mailboxes, self.name, isClient, listener) = (mailboxes, name, false, nil)
+        self.mailboxes = mailboxes
+        self.name = name
+        isClient = false
+        listener = nil
     }
 
     package init(_ client: Client) async throws {
         tuning = Tuning()
-        let (teams, mailboxes) = (try await client.group(Teams.self, Teams.group), Mailboxes())
-        (self.teams, self.mailboxes, name, isClient) = (teams, mailboxes, client.configuration.name, true)
+        let teams = try await client.group(Teams.self, Teams.group)
+        let mailboxes = Mailboxes()
+        self.teams = teams
+        self.mailboxes = mailboxes
+        name = client.configuration.name
+        isClient = true
         listener = Task { [changes = teams.group.changes] in
             // After an error the participants still ask at intervals, and get that error themselves.
             var changes = changes.makeAsyncIterator()

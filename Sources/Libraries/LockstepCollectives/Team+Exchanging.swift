@@ -131,9 +131,12 @@ extension Team {
     {
         var pieceBytes = 16 << 20
         sources: while let source = participants.first(where: veterans.contains) {
-            var (bytes, offset, end) = ([UInt8](), 0, Piece.last)
+            var bytes = [UInt8]()
+            var offset = 0
+            var end = Piece.last
             do { if source == me { bytes = try WireWriter.bytes(of: state) } } catch {
-                (bytes, end) = (Array("\(error)".utf8), .failure)
+                bytes = Array("\(error)".utf8)
+                end = .failure
             }
             while !participants.allSatisfy(veterans.contains) {
                 var given = Contribution()

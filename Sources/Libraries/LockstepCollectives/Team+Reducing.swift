@@ -78,9 +78,8 @@ extension Team {
     )
         async throws -> Agreed<[Blob]>
     {
-        let (size, signature) = (
-            input.elementType.size, Signature(.allReduce, of: input, reduction, count: input.count)
-        )
+        let size = input.elementType.size
+        let signature = Signature(.allReduce, of: input, reduction, count: input.count)
         while input.count * size * max(1, roster.count - 1) > collectives.tuning.oneRoundBytesMax {
             let chunk: Contribution
             do {

@@ -64,7 +64,8 @@ public final class Team: Sendable {
         var roster: [Seat] = []
         /// The participants that have the team's state, while this newcomer has not been given it.
         var veterans: [Participant]?
-        var (isBusy, hasLeft) = (false, false)
+        var isBusy = false
+        var hasLeft = false
     }
 
     /// The team's name.
@@ -78,7 +79,10 @@ public final class Team: Sendable {
     private let state = Mutex(State())
 
     init(_ name: String, as me: Participant, _ options: Options, in collectives: Collectives) {
-        (self.name, self.me, self.options, self.collectives) = (name, me, options, collectives)
+        self.name = name
+        self.me = me
+        self.options = options
+        self.collectives = collectives
         patient = collectives.teams.within(max(options.timeout, collectives.teams.group.usualTimeout))
         collectives.mailboxes.open(me.id)
     }
@@ -128,14 +132,17 @@ public final class Team: Sendable {
             }.decision
         }
         let veterans = decision.admitted > 0 ? decision.roster.dropLast(decision.admitted).map(\.participant) : nil
-        state.withLock { ($0.round, $0.roster, $0.veterans) = (decision.round + 1, decision.roster, veterans) }
+        state.withLock {
+            $0.round = decision.round + 1
+            $0.roster = decision.roster
+            $0.veterans = veterans
+        }
     }
 
     /// Adds this participant to those that wait, as soon as all members are ready for teams and this process is in its cluster.
     private func apply(size: Int) async throws {
-        let (deadline, tolerance) = (
-            options.timeout.deadline, Tolerance(failsOnLoss: options.onLoss == .fail, minimumSize: options.minimumSize)
-        )
+        let deadline = options.timeout.deadline
+        let tolerance = Tolerance(failsOnLoss: options.onLoss == .fail, minimumSize: options.minimumSize)
         while true {
             do {
                 return try await patient.join(name, size: size, tolerance, as: me)
@@ -200,11 +207,13 @@ public final class Team: Sendable {
         }
         let receipt = try await receipt(from: round) { try await collectives.teams.expire(name, round: round) }
         guard receipt.decision.round == round else { throw CollectiveError.removed(from: name) }
-        state.withLock { ($0.round, $0.roster) = (round + 1, receipt.decision.roster) }
+        state.withLock {
+            $0.round = round + 1
+            $0.roster = receipt.decision.roster
+        }
         if let failure = receipt.decision.failure { throw failure }
-        let (outcome, count) = (
-            Outcome(roster: roster, receipt: receipt), receipt.decision.contributed.count(where: \.self)
-        )
+        let outcome = Outcome(roster: roster, receipt: receipt)
+        let count = receipt.decision.contributed.count(where: \.self)
         if count < roster.count { try tolerate(lossOf: outcome.missing) }
         guard count >= options.minimumSize || [.synchronize, .giveState].contains(signature.operation) else {
             throw CollectiveError(
@@ -232,7 +241,9 @@ public final class Team: Sendable {
     private nonisolated(nonsending) func receipt(
         from round: UInt64, expire: nonisolated(nonsending) () async throws -> Void
     ) async throws -> Receipt {
-        var (waited, lookedAt, failingSince) = (0 as Int64, now(), nil as Int64?)
+        var waited = 0 as Int64
+        var lookedAt = now()
+        var failingSince = nil as Int64?
         while true {
             if let receipt = try await collectives.mailboxes.next(for: me.id) { return receipt }
             guard !state.withLock(\.hasLeft) else { throw CollectiveError.removed(from: name) }

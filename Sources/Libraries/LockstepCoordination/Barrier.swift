@@ -32,7 +32,9 @@ public struct Barrier: Sendable {
             throw LockstepError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
         }
         key = "barrier/\(name)"
-        (self.coordination, self.parties, self.departure) = (coordination, parties, departure)
+        self.coordination = coordination
+        self.parties = parties
+        self.departure = departure
     }
 
     /// Waits until all parties have arrived, and returns the generation, which is the same for all of them and only
@@ -44,7 +46,8 @@ public struct Barrier: Sendable {
     ///   or `CancellationError`.
     @discardableResult
     public func wait(timeout: Duration? = nil) async throws -> UInt64 {
-        let (coordinator, key) = (coordination.coordinator, key)
+        let coordinator = coordination.coordinator
+        let key = key
         return try await coordination.turn(at: key, within: timeout, recovery: .reclaim) { ticket in
             try await coordinator.arrive(key, parties: parties, breaks: departure == .breaks, ticket: ticket)
         } withdraw: { ticket in

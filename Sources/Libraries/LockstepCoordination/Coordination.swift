@@ -70,7 +70,9 @@ public final class Coordination: Sendable {
         _ consistency: Consistency, grace: Duration? = nil, forgottenAfter: Duration? = nil
     ) {
         self.grace = grace
-        (self.coordinator, self.store, self.consistency) = (coordinator, store, consistency)
+        self.coordinator = coordinator
+        self.store = store
+        self.consistency = consistency
         self.forgottenAfter = forgottenAfter
         let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
         self.scopes = scopes

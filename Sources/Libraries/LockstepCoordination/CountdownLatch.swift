@@ -16,7 +16,9 @@ public struct CountdownLatch: Sendable {
         guard count > 0 else {
             throw LockstepError(.invalid, "The count of the latch \"\(name)\" is \(count); it must be 1 or more.")
         }
-        (self.coordination, key, self.count) = (coordination, name, count)
+        self.coordination = coordination
+        key = name
+        self.count = count
     }
 
     /// Counts down, and returns the remaining count.
@@ -35,7 +37,8 @@ public struct CountdownLatch: Sendable {
     /// - Parameter timeout: How long to wait; nil for ever.
     /// - Throws: `LockstepError.Code.timedOut`; another `LockstepError`; or `CancellationError`.
     public func wait(timeout: Duration? = nil) async throws {
-        let (coordinator, key) = (coordination.coordinator, key)
+        let coordinator = coordination.coordinator
+        let key = key
         _ = try await coordination.turn(at: key, within: timeout) { ticket in
             try await coordinator.attend(key, count: count, ticket: ticket)
         } withdraw: { ticket in

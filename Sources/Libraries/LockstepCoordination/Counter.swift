@@ -8,7 +8,10 @@ public struct Counter: Sendable {
     private let store: Store.Handle
     private let name: String
 
-    init(_ store: Store.Handle, _ name: String) { (self.store, self.name) = (store, name) }
+    init(_ store: Store.Handle, _ name: String) {
+        self.store = store
+        self.name = name
+    }
 
     /// Adds or subtracts atomically, and returns the sum right after this change.
     ///

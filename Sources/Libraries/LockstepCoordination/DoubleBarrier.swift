@@ -14,7 +14,9 @@ public struct DoubleBarrier: Sendable {
         guard parties > 0 else {
             throw LockstepError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
         }
-        (self.coordination, key, self.parties) = (coordination, "doubleBarrier/\(name)", parties)
+        self.coordination = coordination
+        key = "doubleBarrier/\(name)"
+        self.parties = parties
     }
 
     /// Waits until all parties have arrived, runs `body`, and waits until all have finished.
@@ -28,7 +30,8 @@ public struct DoubleBarrier: Sendable {
     public func run<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        let (coordinator, key) = (coordination.coordinator, key)
+        let coordinator = coordination.coordinator
+        let key = key
         let quit: @Sendable (Ticket) async throws -> Void = { try await coordinator.quit(key, ticket: $0) }
         let began = try await coordination.turn(
             at: key, within: timeout, recovery: .reclaim,

@@ -98,7 +98,9 @@ public struct Election: Sendable {
             private var known: UInt64?
 
             fileprivate init(office: String, coordinator: Coordinator.Handle, changes: Changes<Coordinator>.Iterator) {
-                (self.office, self.coordinator, self.changes) = (office, coordinator, changes)
+                self.office = office
+                self.coordinator = coordinator
+                self.changes = changes
             }
 
             /// Waits for the next leader.

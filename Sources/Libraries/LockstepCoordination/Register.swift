@@ -19,7 +19,10 @@ public struct Register<Value: Codable & Sendable>: Sendable {
     private let map: SharedMap<Value>
     private let name: String
 
-    init(_ store: Store.Handle, _ name: String) { (map, self.name) = (SharedMap(store, shelf: "register"), name) }
+    init(_ store: Store.Handle, _ name: String) {
+        map = SharedMap(store, shelf: "register")
+        self.name = name
+    }
 
     /// The present value, nil if there is none. It is linearizable.
     public func get() async throws -> Versioned<Value>? { try await map.get(name) }

@@ -14,7 +14,9 @@ public struct RetryPolicy: Codable, Sendable, Hashable {
 
     /// Makes a policy. The defaults suit most work.
     public init(attemptsMax: Int = 10, pause: Duration = .seconds(1), pauseMax: Duration = .seconds(300)) {
-        (self.attemptsMax, self.pause, self.pauseMax) = (attemptsMax, pause, pauseMax)
+        self.attemptsMax = attemptsMax
+        self.pause = pause
+        self.pauseMax = pauseMax
     }
 
     func check() throws {

@@ -13,7 +13,10 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     private let store: Store.Handle
     private let shelf: String
 
-    init(_ store: Store.Handle, shelf: String) { (self.store, self.shelf) = (store, shelf) }
+    init(_ store: Store.Handle, shelf: String) {
+        self.store = store
+        self.shelf = shelf
+    }
 
     /// The value of a key, nil if there is none. It is linearizable.
     public func get(_ key: String) async throws -> Versioned<Value>? {
@@ -79,7 +82,8 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
             private var known: UInt64?
 
             fileprivate init(watch: Watch, changes: Changes<Store>.Iterator) {
-                (self.watch, self.changes) = (watch, changes)
+                self.watch = watch
+                self.changes = changes
             }
 
             /// Waits for the next change. It is never nil.

@@ -11,7 +11,10 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
     private let store: Store.Handle
     private let name: String
 
-    init(_ store: Store.Handle, _ name: String) { (self.store, self.name) = (store, name) }
+    init(_ store: Store.Handle, _ name: String) {
+        self.store = store
+        self.name = name
+    }
 
     /// Sends a message to all current subscribers. When this returns, all members have it.
     public func publish(_ message: Message) async throws { try await store.say(try encoded(message), on: name) }

@@ -23,7 +23,9 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     private static var failureLengthMax: Int { 1000 }
 
     init(_ coordination: Coordination, _ name: String, _ retries: RetryPolicy) {
-        (self.coordination, key, self.retries) = (coordination, name, retries)
+        self.coordination = coordination
+        key = name
+        self.retries = retries
     }
 
     // MARK: - Adding
@@ -53,7 +55,10 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         _ item: Item, returning type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
         try retries.check()
-        let (coordinator, key, retries, bytes) = (coordinator, key, retries, try encoded(item))
+        let coordinator = coordinator
+        let key = key
+        let retries = retries
+        let bytes = try encoded(item)
         let forget: @Sendable (Ticket) async throws -> Void = {
             try await coordinator.forgetResult(of: key, ticket: $0)
         }
@@ -160,7 +165,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         within timeout: Duration?,
         _ body: @escaping @Sendable (Item, _ isAwaited: Bool) async throws -> (value: Value, result: [UInt8]?)
     ) async throws -> Value {
-        let (coordinator, key) = (coordinator, key)
+        let coordinator = coordinator
+        let key = key
         let giveBack: @Sendable (Ticket) async throws -> Void = { try await coordinator.handBack(of: key, ticket: $0) }
         let grant = try await coordination.turn(
             at: key, within: timeout, { try await coordinator.take(from: key, ticket: $0) }, withdraw: giveBack)

@@ -31,7 +31,8 @@ package struct CertificateAuthority: Sendable {
 
     /// Reads an authority that ``write(to:)`` has written.
     package init(in folder: String) throws(CertificateProblem) {
-        let (certificateFile, keyFile) = (Self.certificateFile(in: folder), Self.keyFile(in: folder))
+        let certificateFile = Self.certificateFile(in: folder)
+        let keyFile = Self.keyFile(in: folder)
         guard certificateFile.exists, keyFile.exists else {
             throw CertificateProblem(
                 """

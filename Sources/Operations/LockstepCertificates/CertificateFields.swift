@@ -31,10 +31,12 @@ package struct CertificateFields: Sendable {
         guard let issuer = fields.popFirst(), let validity = fields.popFirst(), let subject = fields.popFirst() else {
             throw Self.flaw("it is short")
         }
-        (self.issuer, self.subject) = (issuer.encodedBytes, subject.encodedBytes)
+        self.issuer = issuer.encodedBytes
+        self.subject = subject.encodedBytes
         let times = try Self.children(of: validity).map(Self.seconds)
         guard times.count == 2 else { throw Self.flaw("it has no validity") }
-        (validFrom, validUntil) = (times[0], times[1])
+        validFrom = times[0]
+        validUntil = times[1]
 
         var texts: [ASN1ObjectIdentifier: String] = [:]
         for attribute in try Self.children(of: subject).flatMap(Self.children) {
@@ -42,7 +44,8 @@ package struct CertificateFields: Sendable {
             guard parts.count == 2, case .primitive(let text) = parts[1].content else { continue }
             texts[try ASN1ObjectIdentifier(derEncoded: parts[0])] = String(validating: text, as: UTF8.self)
         }
-        (organization, name) = (texts[Self.organizationKind], texts[Self.nameKind])
+        organization = texts[Self.organizationKind]
+        name = texts[Self.nameKind]
 
         let extensions = try Self.extensions(among: fields)
         // The first field of the basic constraints marks an authority.
@@ -93,8 +96,12 @@ package struct CertificateFields: Sendable {
     private static func seconds(_ fields: [Int]) -> Int {
         let fields = fields.map(Int32.init)
         var time = tm()
-        (time.tm_year, time.tm_mon, time.tm_mday) = (fields[0] - 1900, fields[1] - 1, fields[2])
-        (time.tm_hour, time.tm_min, time.tm_sec) = (fields[3], fields[4], fields[5])
+        time.tm_year = fields[0] - 1900
+        time.tm_mon = fields[1] - 1
+        time.tm_mday = fields[2]
+        time.tm_hour = fields[3]
+        time.tm_min = fields[4]
+        time.tm_sec = fields[5]
         return timegm(&time)
     }
 

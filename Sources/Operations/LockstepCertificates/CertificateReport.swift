@@ -28,6 +28,8 @@ package struct CertificateReport: Sendable {
         else { return nil }
         nodes = fields.uris.compactMap(NodeIdentity.init(uri:))
         cluster = fields.isAuthority && fields.name == CertificateAuthority.name ? fields.organization : nil
-        (isAuthority, validFrom, validUntil) = (fields.isAuthority, fields.validFrom, fields.validUntil)
+        isAuthority = fields.isAuthority
+        validFrom = fields.validFrom
+        validUntil = fields.validUntil
     }
 }

@@ -53,7 +53,8 @@ struct LeaseRevoker {
                         .revoke(promotions: promotions, mirror: directory.record.id, attempt: attempt, isTrial: isTrial)
                     ])
                 case .closed(let problem):
-                    (link, flaw) = (nil, problem ?? flaw)
+                    link = nil
+                    flaw = problem ?? flaw
                     pause(Pace.tick)
                 case .message(let piece, _):
                     switch link?.receive(piece).first {

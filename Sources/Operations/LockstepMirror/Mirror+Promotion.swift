@@ -43,10 +43,12 @@ extension Mirror {
             let owner = LogOwner(
                 cluster: cluster ?? directory.store.manifest.owner.cluster,
                 node: node ?? directory.record.policies.keys.min() ?? "a")
-            let (origin, count) = (max(1, randomNumber()), promotions + 1)
+            let origin = max(1, randomNumber())
+            let count = promotions + 1
             let record = try WireWriter.bytes(of: NodeRecord(promotions: count))
             try directory.store.change { manifest in
-                (manifest.owner, manifest.mirroring) = (owner, record)
+                manifest.owner = owner
+                manifest.mirroring = record
                 manifest.groups = cut.mapValues { history in
                     var history = history
                     history.restore(as: origin)
@@ -65,7 +67,8 @@ extension Mirror {
 
     /// Locks the directory, after a running mirror has released it.
     private func takeDirectory() throws -> MirrorDirectory {
-        let (request, deadline) = ("\(path)/\(Self.requestFile)", now() + Self.patience)
+        let request = "\(path)/\(Self.requestFile)"
+        let deadline = now() + Self.patience
         defer { unlink(request) }
         while true {
             do {
@@ -131,14 +134,16 @@ extension Mirror {
             "The promotion catches up with \"\(directory.store.manifest.owner.cluster)\", stops that cluster, and takes its last updates."
         )
         let (follower, finder) = try makeFollower(directory, scrubs: false)
-        var (deadline, bytes) = (now() + Self.patience, 0)
+        var deadline = now() + Self.patience
+        var bytes = 0
         while !isCancelled(), now() < deadline, follower.drained == nil {
             try follower.turn()
             if let error = finder.mistake { throw error }
             // The cluster serves until the rest is small, which also shows that it has this mirror's history.
             follower.pauses = follower.pauses || follower.lag.nanoseconds ?? .max < Pace.leaseTerm
             if follower.logs.bytesReceived > bytes + (1 << 20), !follower.isBlocked {
-                (deadline, bytes) = (now() + Self.patience, follower.logs.bytesReceived)
+                deadline = now() + Self.patience
+                bytes = follower.logs.bytesReceived
             }
         }
         follower.noteCompleteness()
@@ -152,7 +157,8 @@ extension Mirror {
             directory.record.isDrained = try follower.supersede(after: reading)
             problem = "the cluster has changed while its members were ended, so it may have answered further updates."
         } else {
-            (follower.pauses, deadline) = (false, now() + Pace.silenceMax)
+            follower.pauses = false
+            deadline = now() + Pace.silenceMax
             repeat { try follower.turn() } while follower.hasPausedMember && now() < deadline
         }
         try directory.flush()

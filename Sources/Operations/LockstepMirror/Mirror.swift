@@ -15,7 +15,9 @@ package struct Mirror: Sendable {
     let logger: Logger
 
     package init(in path: String, _ configuration: ClientConfiguration, logger: Logger) {
-        (self.path, self.configuration, self.logger) = (LocalDisk(path).path, configuration, logger)
+        self.path = LocalDisk(path).path
+        self.configuration = configuration
+        self.logger = logger
     }
 
     /// Returns the name of the cluster that a directory belongs to; nil if the directory is missing or empty.
@@ -51,7 +53,8 @@ package struct Mirror: Sendable {
         if let replaced, replaced != directory.record.id { directory.record.replaced.insert(replaced) }
         let (follower, finder) = try makeFollower(directory, scrubs: true)
         unlink("\(path)/\(Self.requestFile)")
-        var (said, lookAt) = (String?.none, now() + 10 * Pace.tick)
+        var said = String?.none
+        var lookAt = now() + 10 * Pace.tick
         while !isCancelled(), access("\(path)/\(Self.requestFile)", F_OK) != 0 {
             try follower.turn()
             if let error = finder.mistake { throw error }

@@ -20,7 +20,10 @@ struct WitnessState {
     /// A former process may have granted a lease just before this one has begun.
     private let formerGrantEnd: Int64
 
-    init(_ record: Record, at time: Int64) { (self.record, formerGrantEnd) = (record, time + Pace.grantTerm) }
+    init(_ record: Record, at time: Int64) {
+        self.record = record
+        formerGrantEnd = time + Pace.grantTerm
+    }
 
     mutating func answer(_ request: WitnessRequest, at time: Int64) -> WitnessAnswer {
         switch request {
@@ -39,7 +42,10 @@ struct WitnessState {
                 return .refusal(
                     "Another mirror of this cluster, or a copy of this mirror, was promoted already. Use that cluster.")
             }
-            if !isTrial { (record.promotions, record.attempt) = (promotions + 1, attempt) }
+            if !isTrial {
+                record.promotions = promotions + 1
+                record.attempt = attempt
+            }
             let end = grantEnds.filter { $0.key <= promotions }.values.reduce(formerGrantEnd, max)
             return .revoked(wait: max(0, end - time))
         }
@@ -68,7 +74,8 @@ package final class Witness: Sendable {
         channels = try await Channels(
             ChannelCredentials(configuration, betweenHosts: true, logger: logger), at: address, id: place.id,
             onThisHost: false)
-        (self.address, self.logger) = (channels.address?.port ?? address, logger)
+        self.address = channels.address?.port ?? address
+        self.logger = logger
     }
 
     deinit { store.close() }
@@ -85,7 +92,8 @@ package final class Witness: Sendable {
                         links[channel] = nil
                         continue
                     }
-                    let (link, former) = (links[channel] ?? Link(channel, of: channels), state.record)
+                    let link = links[channel] ?? Link(channel, of: channels)
+                    let former = state.record
                     links[channel] = link
                     let answers = link.receive(piece).map { state.answer($0, at: now()) }
                     if state.record != former { try save(state.record) }

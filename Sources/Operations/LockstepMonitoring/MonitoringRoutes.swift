@@ -15,13 +15,13 @@ actor MonitoringRoutes {
     private var answers: [String: (time: Int64, response: HTTPResponse)] = [:]
 
     init(_ monitor: NodeMonitor, password: String?) {
-        (self.monitor, self.password) = (monitor, password)
+        self.monitor = monitor
+        self.password = password
     }
 
     func respond(to request: HTTPRequest) async -> HTTPResponse {
-        let (path, mayRead) = (
-            request.path, request.isLocal || password?.isPassword(guessedAs: request.password) == true
-        )
+        let path = request.path
+        let mayRead = request.isLocal || password?.isPassword(guessedAs: request.password) == true
         func health(_ obstacle: String?) -> HTTPResponse {
             obstacle.map { HTTPResponse(.serviceUnavailable, mayRead ? "\($0)\n" : "unavailable\n") }
                 ?? HTTPResponse(.ok, "ok\n")

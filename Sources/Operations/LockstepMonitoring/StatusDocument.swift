@@ -29,10 +29,16 @@ struct StatusDocument: Encodable {
     }
 
     init(_ report: NodeReport) {
-        (cluster, node, state) = (report.cluster, report.node, report.state.rawValue)
+        cluster = report.cluster
+        node = report.node
+        state = report.state.rawValue
         time = Double(report.time) / 1e9
-        (ready, notReady, hearsMajority) = (report.notReady == nil, report.notReady, report.hearsMajority)
-        (view, problems, locks) = (report.view, report.problems, report.locks)
+        ready = report.notReady == nil
+        notReady = report.notReady
+        hearsMajority = report.hearsMajority
+        view = report.view
+        problems = report.problems
+        locks = report.locks
         gauges = report.groups.flatMap { group in group.replica.gauges.map { Gauges(group: group.name, table: $0) } }
         clients = report.resources.first { $0.kind == .clientConnections }?.used ?? 0
         tolerance = report.tolerance.map { Tolerance(failures: $0.failures, limitingGroup: $0.limitingGroup?.name) }
@@ -117,11 +123,18 @@ struct StatusDocument: Encodable {
         let log: GroupReport.Log?
 
         init(_ group: GroupReport) {
-            (name, reason, poller, log) = (group.name, group.reason, group.poller, group.log)
+            name = group.name
+            reason = group.reason
+            poller = group.poller
+            log = group.log
             state = (group.busySeconds > 0 ? .busy : group.state).rawValue
-            (updates, queries, slowUpdates) = (group.replica.updates, group.replica.queries, group.replica.slowUpdates)
+            updates = group.replica.updates
+            queries = group.replica.queries
+            slowUpdates = group.replica.slowUpdates
             divergence = group.replica.divergence?.description
-            (calls, entries, replicas) = (group.replica.calls, group.replica.entries, group.replicas.map(\.name))
+            calls = group.replica.calls
+            entries = group.replica.entries
+            replicas = group.replicas.map(\.name)
             latency = group.latency.map(Histogram.init)
             delayedBy = group.delayedBy.map {
                 Delay(name: $0.name, positions: $0.positions, seconds: $0.duration / .seconds(1))
@@ -140,7 +153,8 @@ struct StatusDocument: Encodable {
         let sumSeconds: Double
 
         init(_ durations: DurationCounts) {
-            (counts, sumSeconds) = (durations.buckets.indices.map { durations.buckets[$0] }, durations.seconds)
+            counts = durations.buckets.indices.map { durations.buckets[$0] }
+            sumSeconds = durations.seconds
         }
     }
 

@@ -56,8 +56,11 @@ public struct NodeSettings: Sendable {
     public func clientConfiguration() throws(LockstepError) -> ClientConfiguration {
         let node = try apply(Setting.all.filter { $0.key == "cluster" || isSet($0.variable) })
         var client = ClientConfiguration(cluster: node.cluster)
-        (client.seeds, client.security, client.key) = (node.seeds, node.fabric.security ?? client.security, node.key)
-        (client.connectTimeout, client.callTimeout) = (node.joinTimeout, node.callTimeout)
+        client.security = node.fabric.security ?? client.security
+        client.seeds = node.seeds
+        client.key = node.key
+        client.connectTimeout = node.joinTimeout
+        client.callTimeout = node.callTimeout
         if isSet("LOCKSTEP_NAME") { client.name = node.name }
         if isSet("LOCKSTEP_FAILURE_TIMEOUT") { client.failureTimeout = node.failureTimeout }
         return client

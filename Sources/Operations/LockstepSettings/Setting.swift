@@ -21,7 +21,10 @@ package struct Setting: Sendable {
         _ format: SettingFormat<Value>,
         default fallback: String? = nil, _ meaning: String
     ) {
-        (self.key, self.fallback, self.form, self.meaning) = (key, fallback, format.form, meaning)
+        self.key = key
+        self.fallback = fallback
+        self.form = format.form
+        self.meaning = meaning
         apply = { text, configuration in
             guard let value = format.parse(text) else { return false }
             configuration[keyPath: property] = value

@@ -42,7 +42,8 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
     public let path: String
 
     init(_ code: Code, _ path: [UInt8] = []) {
-        (self.code, self.path) = (code, String(decoding: path.prefix(4096), as: UTF8.self))
+        self.code = code
+        self.path = String(decoding: path.prefix(4096), as: UTF8.self)
     }
 
     /// The cause and the fix, in sentences.

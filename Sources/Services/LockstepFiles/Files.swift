@@ -49,7 +49,8 @@ public struct Files: Sendable {
     ///
     /// A listing of more than 4,096 entries is not atomic. It has each name that exists during the whole call exactly once.
     public func list(_ path: String = "/") async throws -> [DirectoryEntry] {
-        var (entries, directory) = ([DirectoryEntry](), path.location)
+        var entries = [DirectoryEntry]()
+        var directory = path.location
         while true {
             let page = try await tree.list(directory, after: entries.last?.position ?? 0, count: 4096)
             entries += page
@@ -120,8 +121,11 @@ public struct Files: Sendable {
         modified: Timestamp? = nil
     ) async throws -> FileAttributes {
         var change = AttributeChange()
-        (change.permissions, change.user, change.group) = (permissions, user, group)
-        (change.accessed, change.modified) = (accessed.map { .at($0) }, modified.map { .at($0) })
+        change.permissions = permissions
+        change.user = user
+        change.group = group
+        change.accessed = accessed.map { .at($0) }
+        change.modified = modified.map { .at($0) }
         return try await tree.afterLeases {
             try await $0.setAttributes(change, at: path.location, follows: true, handle: nil)
         }

@@ -81,7 +81,9 @@ struct FuseRequest: @unchecked Sendable {
         }
         func file(_ handle: UInt64) -> [fuse_file_info] {
             var file = fuse_file_info()
-            (file.fh, file.direct_io, file.keep_cache) = (handle, isCached ? 0 : 1, isCached ? 1 : 0)
+            file.fh = handle
+            file.direct_io = isCached ? 0 : 1
+            file.keep_cache = isCached ? 1 : 0
             return [file]
         }
         let result =

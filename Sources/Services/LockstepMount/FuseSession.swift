@@ -30,7 +30,8 @@ final class FuseSession: @unchecked Sendable {
         at directory: String, options: [String], isImmutable: Bool,
         receive: @escaping @Sendable (FuseOperation, FuseRequest) -> Void
     ) throws(MountError) {
-        (self.isImmutable, self.receive) = (isImmutable, receive)
+        self.isImmutable = isImmutable
+        self.receive = receive
         guard loaded != nil else {
             throw MountError(description: "libfuse3 is not installed. Install the package fuse3.", isUnavailable: true)
         }
@@ -56,9 +57,8 @@ final class FuseSession: @unchecked Sendable {
     func run() async {
         await withCheckedContinuation { continuation in
             DispatchQueue(label: "fuse").async { [self] in
-                var (buffer, device) = (
-                    fuse_buf(), pollfd(fd: libfuse.session_fd(session), events: Int16(POLLIN), revents: 0)
-                )
+                var buffer = fuse_buf()
+                var device = pollfd(fd: libfuse.session_fd(session), events: Int16(POLLIN), revents: 0)
                 _ = fcntl(device.fd, F_SETFL, fcntl(device.fd, F_GETFL) | O_NONBLOCK)
                 while libfuse.session_exited(session) == 0 {
                     // Another thread may get the signal, so this one looks for its effect now and then.
@@ -136,7 +136,8 @@ final class FuseSession: @unchecked Sendable {
             pass($0, .open($1, user: FuseRequest(pointer: $0).user, truncates: $2!.pointee.flags & O_TRUNC != 0))
         }
         all.create = { request, parent, name, mode, file in
-            let (flags, new) = (file!.pointee.flags, FuseRequest(pointer: request).newFile(mode))
+            let flags = file!.pointee.flags
+            let new = FuseRequest(pointer: request).newFile(mode)
             pass(
                 request,
                 .createAndOpen(
@@ -144,9 +145,8 @@ final class FuseSession: @unchecked Sendable {
         }
         all.read = { pass($0, .read($1, handle: $4!.pointee.fh, offset: $3, count: $2)) }
         all.write = { request, file, bytes, count, offset, open in
-            let (content, appends) = (
-                Blob(copying: UnsafeRawBufferPointer(start: bytes, count: count)), open!.pointee.flags & O_APPEND != 0
-            )
+            let content = Blob(copying: UnsafeRawBufferPointer(start: bytes, count: count))
+            let appends = open!.pointee.flags & O_APPEND != 0
             pass(request, .write(content, file: file, handle: open!.pointee.fh, offset: appends ? nil : offset))
         }
         all.flush = { pass($0, .flush($1, handle: $2!.pointee.fh, owner: $2!.pointee.lock_owner)) }

@@ -28,7 +28,9 @@ package final class Mount: Sendable {
 
     /// Opens the files of a cluster, at present or as they were at a time.
     package init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
-        (self.client, self.isPast, self.logger) = (client, time != nil, logger)
+        self.client = client
+        self.isPast = time != nil
+        self.logger = logger
         tree = try await TreeConnection(client, files: name, at: time, logger: logger)
         _ = try await tree.call { try await $0.usage() }
     }
@@ -73,7 +75,8 @@ package final class Mount: Sendable {
 
     /// Checks the directory, and removes a mount whose process has died.
     private static func prepare(_ directory: String) throws(MountError) {
-        var (status, usage) = (stat(), statvfs())
+        var status = stat()
+        var usage = statvfs()
         // The kernel may have cached the attributes, but it asks for the usage each time.
         if statvfs(directory, &usage) != 0, errno == ENOTCONN {
             let command = geteuid() == 0 ? ["umount", "--lazy"] : ["fusermount3", "-uz"]

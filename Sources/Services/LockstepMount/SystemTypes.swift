@@ -28,7 +28,9 @@ extension stat {
             UInt(file.id), file.mode, nlink_t(clamping: file.linkCount), file.user, file.group
         )
         // Programs choose their buffers by the block size, and each read or write is a call of the cluster.
-        (st_size, st_blocks, st_blksize) = (file.size, (file.storedBytes + 511) / 512, 128 << 10)
+        st_size = file.size
+        st_blocks = (file.storedBytes + 511) / 512
+        st_blksize = 128 << 10
         (st_atim, st_mtim, st_ctim) = (timespec(file.accessed), timespec(file.modified), timespec(file.changed))
     }
 }
@@ -36,11 +38,17 @@ extension stat {
 extension statvfs {
     init(_ usage: FileUsage) {
         self.init()
-        let (free, block) = (UInt(max(0, usage.capacity - usage.usedBytes)), UInt(4096))
-        (f_bsize, f_frsize, f_namemax) = (block, block, 255)
-        (f_blocks, f_bfree, f_bavail) = (UInt(usage.capacity) / block, free / block, free / block)
+        let free = UInt(max(0, usage.capacity - usage.usedBytes))
+        let block = UInt(4096)
+        f_bsize = block
+        f_frsize = block
+        f_namemax = 255
+        f_blocks = UInt(usage.capacity) / block
+        f_bfree = free / block
+        f_bavail = free / block
         f_ffree = free / UInt(FileUsage.bytesPerName)
-        (f_files, f_favail) = (UInt(usage.fileCount) + f_ffree, f_ffree)
+        f_files = UInt(usage.fileCount) + f_ffree
+        f_favail = f_ffree
     }
 }
 

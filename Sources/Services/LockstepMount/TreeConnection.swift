@@ -20,7 +20,8 @@ final class TreeConnection: Sendable {
     private let cache: Mutex<AttributeCache?>
 
     init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
-        (self.client, self.logger) = (client, logger)
+        self.client = client
+        self.logger = logger
         cache = Mutex(time == nil ? AttributeCache(at: .now) : nil)
         open = {
             let files = try await client.files(name)
@@ -79,7 +80,8 @@ final class TreeConnection: Sendable {
         try state.withLock { state in
             if state.renewal == renewal { state.renewal = nil }
             guard state.generation == generation else { return }
-            (state.tree, state.generation) = (try result.get(), generation + 1)
+            state.tree = try result.get()
+            state.generation = generation + 1
             logger.warning(
                 "The session of the mount has ended. Its locks are released, and the files that were open give ESTALE.")
         }

@@ -9,7 +9,9 @@ package struct Graph: Sendable, Hashable, Codable {
         package var options: StageOptions
 
         package init(name: String, inputs: [Int], options: StageOptions) {
-            (self.name, self.inputs, self.options) = (name, inputs, options)
+            self.name = name
+            self.inputs = inputs
+            self.options = options
         }
     }
 

@@ -10,7 +10,8 @@ package struct PipelineService: Sendable {
     fileprivate init(on node: Node) async throws {
         var options = GroupOptions()
         // Any program may host the board, and a report adds nothing to the state.
-        (options.build, options.allowedAtMemoryLimit) = (0, ["report"])
+        options.build = 0
+        options.allowedAtMemoryLimit = ["report"]
         let board = try await node.host(Self.group, options: options) { PipelineBoard(actorSystem: $0) }
         let first = node.membership
         let thread = Mutex<LinkThread?>(try DispatcherLoop.start(on: node, board))

@@ -62,7 +62,10 @@ private final class Source: Sendable {
     let function: StageFunction?
     let inputs: [Source]
 
-    init(_ function: StageFunction?, inputs: [Source]) { (self.function, self.inputs) = (function, inputs) }
+    init(_ function: StageFunction?, inputs: [Source]) {
+        self.function = function
+        self.inputs = inputs
+    }
 }
 
 /// The uses of stages in the closure that builds a pipeline.
@@ -92,7 +95,9 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
     ///   or a stage does not lead to the result.
     public init(_ name: String, version: String? = nil, _ body: (Flow<Input>) -> Flow<Output>) throws(PipelineError) {
         let argument = Source(nil, inputs: [])
-        var (sources, stages, functions) = ([argument], [Graph.Stage](), [StageFunction]())
+        var sources = [argument]
+        var stages = [Graph.Stage]()
+        var functions = [StageFunction]()
         func number(of source: Source) -> Int {
             if let known = sources.firstIndex(where: { $0 === source }) { return known }
             // The graph refuses the argument of another pipeline.

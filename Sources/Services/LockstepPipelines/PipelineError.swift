@@ -24,7 +24,8 @@ public struct PipelineError: Error, Sendable, Hashable, Codable, CustomStringCon
     public let message: String
 
     package init(_ code: Code, _ message: String) {
-        (self.code, self.message) = (code, String(decoding: message.utf8.prefix(8192), as: UTF8.self))
+        self.code = code
+        self.message = String(decoding: message.utf8.prefix(8192), as: UTF8.self)
     }
 
     /// The code and the message.

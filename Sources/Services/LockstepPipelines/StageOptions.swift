@@ -16,7 +16,10 @@ public struct StageOptions: Sendable, Hashable, Codable {
     public var attempts = 3
 
     /// Creates options with the defaults for everything else.
-    public init(batch: Int = 1, workers: ClosedRange<Int> = 1...8) { (self.batch, self.workers) = (batch, workers) }
+    public init(batch: Int = 1, workers: ClosedRange<Int> = 1...8) {
+        self.batch = batch
+        self.workers = workers
+    }
 
     /// The sentence about the first option that is out of bounds.
     var flaw: String? {

@@ -29,9 +29,9 @@ final class Server {
     private var housekeeping: Task<Void, Never>?
 
     init(_ namespace: Namespace, on node: Node, _ configuration: PortConfiguration) async throws {
-        (self.node, self.configuration, dispatcher) = (
-            node, configuration, Dispatcher(CommandRunner(namespace), on: node)
-        )
+        self.configuration = configuration
+        dispatcher = Dispatcher(CommandRunner(namespace), on: node)
+        self.node = node
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
         bufferBytesMax = await configuration.bufferLimit(on: node)
         await dispatcher.learnLayout()

@@ -33,7 +33,8 @@ private func read<T: Codable>(_ type: T.Type, _ bytes: UnsafeRawBufferPointer) {
 private func compare<Fast: WireCodable, Slow: Codable>(
     _ fast: Fast.Type, _ slow: Slow.Type, _ bytes: UnsafeRawBufferPointer
 ) {
-    let (fast, slow) = (decode(fast, bytes).map(encode), decode(slow, bytes).map(encode))
+    let fast = decode(fast, bytes).map(encode)
+    let slow = decode(slow, bytes).map(encode)
     guard fast == slow else { fatalError("\(String(describing: fast)), but \(String(describing: slow))") }
 }
 

@@ -12,7 +12,8 @@ struct DoorbellTests {
 
     init() throws {
         pair = try Pair(name: "doorbells")
-        (taker, ringer) = (pair.fabric(0), pair.fabric(1))
+        taker = pair.fabric(0)
+        ringer = pair.fabric(1)
     }
 
     @Test("Doorbells are received once each, in the order in which they were rung")
@@ -71,7 +72,8 @@ struct DoorbellTests {
     /// Takes doorbells up to the last one, or one that stands for it. Returns false if one arrived before its data.
     private static func takeAll(below last: UInt64, by taker: NodeFabric, at offset: Int) -> Bool {
         let mirror = taker.mirror(of: Peer(1))
-        var (highest, isInOrder) = (0 as UInt64, true)
+        var highest = 0 as UInt64
+        var isInOrder = true
         while highest < last {
             taker.takeDoorbells { doorbell in
                 let seen = mirror.loadAcquiring(offset)
@@ -172,7 +174,9 @@ struct WaitSetTests {
 
     @Test("A wait set wakes when any of its words is raised", arguments: 0..<3)
     func woken(place: Int) async {
-        let (memory, offset, isAsleep) = (memory, offsets[place], Flag())
+        let memory = memory
+        let offset = offsets[place]
+        let isAsleep = Flag()
         let words = offsets.map { memory.region.mirror.watchedWord($0) }
         async let sleeping: Void = onThread {
             var set = WaitSet(words)

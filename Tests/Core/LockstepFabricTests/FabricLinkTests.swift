@@ -51,7 +51,8 @@ struct FabricLinkTests {
     @Test("A repeated doorbell is omitted while the peer keeps polling that shard")
     func watchedDoorbells() throws {
         let pair = try Pair(name: "standing", .copied)
-        let (pusher, looker) = (pair.fabric(0), pair.fabric(1))
+        let pusher = pair.fabric(0)
+        let looker = pair.fabric(1)
         func push(_ doorbell: Int) {
             pusher.push(pair.offset..<pair.offset + 8, to: PeerSet([Peer(1)]))
             pusher.notify(PeerSet([Peer(1)]), of: doorbell) { true }

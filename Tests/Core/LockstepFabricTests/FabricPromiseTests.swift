@@ -25,7 +25,8 @@ struct FabricPromiseTests {
         }
         let isInOrder = await onThread {
             let fabric = pair.fabric(1)
-            var (isInOrder, seen) = (true, 0 as UInt64)
+            var isInOrder = true
+            var seen = 0 as UInt64
             while seen < last {
                 seen = fabric.mirror(of: Peer(0)).loadAcquiring(flag)
                 isInOrder = fabric.mirror(of: Peer(0)).loadAcquiring(pair.offset) >= seen && isInOrder
@@ -80,7 +81,8 @@ struct FabricPromiseTests {
     func valuesAtPosting(kind: FabricKind) throws {
         let pair = try Pair(name: "values", kind)
         let flag = try pair.regions[0].allocate(8)
-        let (first, second) = (pair.fabric(0), pair.fabric(1))
+        let first = pair.fabric(0)
+        let second = pair.fabric(1)
         first.region.storeReleasing(1, at: pair.offset)
         first.push(pair.offset..<pair.offset + 8, to: toSecond)
         first.region.storeReleasing(2, at: pair.offset)
@@ -94,7 +96,8 @@ struct FabricPromiseTests {
         "A disconnected peer can no longer write to its mirror", arguments: FabricKind.allCases.filter(\.carriesValues))
     func fencing(kind: FabricKind) throws {
         let pair = try Pair(name: "fence", kind)
-        let (first, second) = (pair.fabric(0), pair.fabric(1))
+        let first = pair.fabric(0)
+        let second = pair.fabric(1)
         let mirror = second.mirror(of: Peer(0))
         raise(on: first, at: pair.offset)
         while mirror.loadAcquiring(pair.offset) == 0 { second.takeDoorbells { _ in } }
@@ -102,7 +105,8 @@ struct FabricPromiseTests {
         let before = mirror.loadAcquiring(pair.offset)
         for _ in 0..<100 { raise(on: first, at: pair.offset) }
         // If these pushes arrived at all, they would arrive before the answer on the other channel.
-        let (firstMember, secondMember) = (pair.fabric(0, .membership), pair.fabric(1, .membership))
+        let firstMember = pair.fabric(0, .membership)
+        let secondMember = pair.fabric(1, .membership)
         let flag = try pair.regions[0].allocate(8)
         raise(on: firstMember, at: flag)
         while mirror.loadAcquiring(flag) == 0 { secondMember.takeDoorbells { _ in } }
@@ -112,7 +116,8 @@ struct FabricPromiseTests {
     @Test("A flush delivers data without a doorbell", arguments: FabricKind.allCases)
     func silent(kind: FabricKind) throws {
         let pair = try Pair(name: "silent", kind)
-        let (first, second) = (pair.fabric(0), pair.fabric(1))
+        let first = pair.fabric(0)
+        let second = pair.fabric(1)
         first.region.storeReleasing(1, at: pair.offset)
         first.push(pair.offset..<pair.offset + 8, to: toSecond)
         first.flush(toSecond)
@@ -127,7 +132,8 @@ struct FabricPromiseTests {
     @Test("Doorbells arrive in order, or merge into one for all shards", arguments: FabricKind.allCases)
     func doorbells(kind: FabricKind) throws {
         let pair = try Pair(name: "doorbells", kind)
-        let (first, second) = (pair.fabric(0), pair.fabric(1))
+        let first = pair.fabric(0)
+        let second = pair.fabric(1)
         for doorbell in [3, 1, 1, Doorbell.all - 1] { first.notify(toSecond, of: doorbell) { true } }
         var expected = [3, 1, 1, Doorbell.all - 1]
         // Each at least once.
@@ -170,7 +176,8 @@ struct FabricPromiseTests {
     @Test("A push during the last check ends the sleep", arguments: FabricKind.allCases)
     func lastLook(kind: FabricKind) throws {
         let pair = try Pair(name: "look", kind)
-        let (sleeper, pusher) = (pair.fabric(0), pair.fabric(1))
+        let sleeper = pair.fabric(0)
+        let pusher = pair.fabric(1)
         var hasPushed = false
         while sleeper.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 0 {
             sleeper.park(until: nil) {

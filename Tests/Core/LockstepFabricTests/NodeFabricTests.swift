@@ -59,7 +59,8 @@ struct NodeFabricTests {
     @Test("A node sees the cores that its peers want while they are awake")
     func wantedCores() async throws {
         let pair = try Pair(name: "cores")
-        let (one, other) = (pair.fabric(0), pair.fabric(1))
+        let one = pair.fabric(0)
+        let other = pair.fabric(1)
         #expect(one.coresWantedByPeers(beside: 3).isEmpty, "it has wanted none yet")
         #expect(other.coresWantedByPeers(beside: 0) == [3])
         #expect(one.coresWantedByPeers(beside: 3) == [0])
@@ -100,7 +101,8 @@ struct NodeFabricTests {
     @Test("A poller does not sleep through a push during its last check")
     func pushDuringLastLook() throws {
         let pair = try Pair(name: "race")
-        let (sleeper, pusher) = (pair.fabric(0), pair.fabric(1))
+        let sleeper = pair.fabric(0)
+        let pusher = pair.fabric(1)
         sleeper.park(until: nil) {
             pair.raise(to: 1, on: pusher, of: 1)
             return false

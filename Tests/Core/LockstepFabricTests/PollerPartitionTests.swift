@@ -53,9 +53,8 @@ struct PollerPartitionTests {
         for partition in [0, 3, 6] {
             let pair = try Pair(name: "wakes", kind, pollers: [counts.0, counts.1])
             let offset = try pair.regions.map { try $0.allocate(8) }[0]
-            let (mine, theirs) = (
-                FabricChannel.poller(partition % counts.0), FabricChannel.poller(partition % counts.1)
-            )
+            let mine = FabricChannel.poller(partition % counts.0)
+            let theirs = FabricChannel.poller(partition % counts.1)
             async let sleeping: Void = onThread {
                 let fabric = pair.fabric(1, theirs)
                 sleep(on: fabric, until: fabric.mirror(of: Peer(0)), at: offset)

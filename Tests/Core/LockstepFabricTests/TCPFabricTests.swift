@@ -53,11 +53,13 @@ struct TCPFabricTests {
     @Test("Large and small pushes arrive in order", arguments: FabricKind.streams)
     func keepTheOrderOfMuchAndLittle(kind: FabricKind) async throws {
         let pair = try Pair(name: "sizes", kind)
-        let (bulk, flag) = (try pair.regions[0].allocate(1 << 16), try pair.regions[0].allocate(8))
+        let bulk = try pair.regions[0].allocate(1 << 16)
+        let flag = try pair.regions[0].allocate(8)
         let words = stride(from: bulk, to: bulk + 1 << 16, by: 8)
         let last = 500 as UInt64
         async let pushing: Void = onThread {
-            let (fabric, toSecond) = (pair.fabric(0), PeerSet([Peer(1)]))
+            let fabric = pair.fabric(0)
+            let toSecond = PeerSet([Peer(1)])
             for count in 1...last {
                 for word in words { fabric.region.storeReleasing(count, at: word) }
                 fabric.push(bulk..<bulk + 1 << 16, to: toSecond)
@@ -71,7 +73,8 @@ struct TCPFabricTests {
         let isInOrder = await onThread {
             let fabric = pair.fabric(1)
             let mirror = fabric.mirror(of: Peer(0))
-            var (isInOrder, seen) = (true, 0 as UInt64)
+            var isInOrder = true
+            var seen = 0 as UInt64
             while seen < last {
                 seen = mirror.loadAcquiring(flag)
                 isInOrder = words.allSatisfy { mirror.loadAcquiring($0) >= seen } && isInOrder
@@ -94,7 +97,8 @@ struct TCPFabricTests {
             let start = try regions[0].allocate(1 << 15)
             let words = stride(from: start, to: start + 1 << 15, by: 8)
             for word in words { regions[0].region.storeReleasing(UInt64(word), at: word) }
-            let (sender, receiver) = (memories[1], memories[0])
+            let sender = memories[1]
+            let receiver = memories[0]
             async let pushing: Void = onThread {
                 let link = sender.open(.polling, from: regions[0])
                 while !receiver.connections[FabricChannel.polling.number].inbox.isLent {

@@ -13,18 +13,15 @@ struct Example: Sendable, CustomTestStringConvertible {
             "WritingReplicatedActors.md", "Determinism.md", "EffectsAndTimers.md", "Evolution.md", "MembersAndViews.md",
             "WaitingForChanges.md", "Clients.md", "Failures.md", "DurableGroups.md", "ModelingData.md",
             "LargeValues.md",
-        ].map { try Article($0, of: "Lockstep") }
+        ].map { try Article($0, of: "Core/Lockstep") }
             + [
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",
                 "SharedValues.md",
-            ].map { try Article($0, of: "LockstepCoordination") }
-            + [
-                "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepFiles", "LockstepPipelines",
-                "LockstepShards",
-                "LockstepStore", "LockstepStreams", "LockstepTesting",
-            ].map {
-                try Article("\($0).md", of: $0)
-            }
+            ].map { try Article($0, of: "Libraries/LockstepCoordination") }
+            + ["LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepShards", "LockstepTesting"]
+            .map { try Article("\($0).md", of: "Libraries/\($0)") }
+            + ["LockstepFiles", "LockstepPipelines", "LockstepStore", "LockstepStreams"]
+            .map { try Article("\($0).md", of: "Services/\($0)") }
     }
 
     /// All examples, in the order of the articles.

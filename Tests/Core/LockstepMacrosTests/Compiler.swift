@@ -10,7 +10,7 @@ struct Compiler {
         let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         products = program.deletingLastPathComponent()
         package = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .deletingLastPathComponent().deletingLastPathComponent()
+            .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
     }
 
     /// Returns the compiler's report from comparing its diagnostics with the `expected-` comments in `files`.
@@ -48,7 +48,7 @@ struct Compiler {
     private var moduleMaps: [URL] {
         let checkouts = products.appendingPathComponent("../../checkouts").standardizedFileURL
         let targets =
-            folders(in: package.appendingPathComponent("Sources"))
+            folders(in: package.appendingPathComponent("Sources")).flatMap(folders(in:))
             + folders(in: checkouts).flatMap { folders(in: $0.appendingPathComponent("Sources")) }
         let candidates =
             targets.map { $0.appendingPathComponent("include/module.modulemap") }

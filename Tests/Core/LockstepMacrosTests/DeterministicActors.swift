@@ -71,7 +71,8 @@ distributed actor Deterministic {
 
     @Query
     distributed func counted(_ names: [String]) -> Int {
-        var (time, log) = (0, names)
+        var time = 0
+        var log = names
         time += names.count
         log[0] = "\(stock["x"] == 1)"
         seen = Date()

@@ -41,7 +41,8 @@ distributed actor Awkward {
     static let limit = 7
     var hasher = 1, group = 2
     let call: [String: Item] = [:]
-    var (left, right) = (1, "x")
+    var left = 1
+    var right = "x"
     var `default`: Item? { didSet { group += 1 } }
     var reader = 1, writer = "", p0 = 1
     @Local var cache: () -> Int = { 1 }

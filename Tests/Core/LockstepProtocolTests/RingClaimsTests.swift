@@ -91,7 +91,8 @@ struct RingClaimsTests {
     func longMessages() throws {
         let ring = TestRing(size: 1 << 15)
         var random = SeededRandom(seed: 5)
-        var (longMessages, paddings) = (0, 0)
+        var longMessages = 0
+        var paddings = 0
         while longMessages < 200 {
             claimAndFree(random.pick(0...2), of: random.pick(0...100), ring)
             let size = random.pick(Record.longMin...3 * Record.longMin)

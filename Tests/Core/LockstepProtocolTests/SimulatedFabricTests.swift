@@ -106,7 +106,9 @@ struct SimulatedFabricTests {
 
     private func connected(seed: UInt64 = 1, isCoherent: Bool = false) -> [SimulatedFabric] {
         var delays = SimulatedNetwork.Delays()
-        (delays.most, delays.tearOneIn, delays.spikeOneIn) = (50, 1, 3)
+        delays.most = 50
+        delays.tearOneIn = 1
+        delays.spikeOneIn = 3
         let random = SharedRandom(SeededRandom(seed: seed))
         let network = SimulatedNetwork(
             nodeCount: 2, clock: clock, random: random, delays: delays, isCoherent: isCoherent

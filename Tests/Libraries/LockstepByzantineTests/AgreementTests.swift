@@ -11,7 +11,8 @@ final class AgreementTests {
     init() throws {
         all = try TestCommittee()
         all.rules.checkpointInterval = 1
-        (party, seat) = (try Agreement(Ledger()), all.seat(1))
+        party = try Agreement(Ledger())
+        seat = all.seat(1)
     }
 
     private func step(_ messages: [Message], ticks: Bool = false) throws {
@@ -87,7 +88,8 @@ final class AgreementTests {
     @Test("A lone wish is repeated only until the other party has it")
     func loneWish() throws {
         party.cast(Statement(.wish, view: 1), seat)
-        var (other, counts) = (try Agreement(Ledger()), [Int]())
+        var other = try Agreement(Ledger())
+        var counts = [Int]()
         for _ in 0..<2 {
             guard case .status(_, let status) = other.status(after: 0, all.seat(2)) else { break }
             let repair = party.repair(for: 2, with: status, seat)
@@ -110,7 +112,8 @@ final class AgreementTests {
 
     @Test("A request is passed on although the leader proposes an earlier request of its client")
     func requestHiddenFromLeader() throws {
-        let (hidden, batch) = (Message.request(all.request(1000, of: 0)), [all.request(1, of: 0)])
+        let hidden = Message.request(all.request(1000, of: 0))
+        let batch = [all.request(1, of: 0)]
         try step([hidden, .proposal(all.proposal(batch), batch)])
         for _ in 0..<10 { try step([], ticks: true) }
         #expect(seat.outbox.contains { $0.message == hidden })
@@ -119,7 +122,8 @@ final class AgreementTests {
     @Test("A party that makes no progress for a minute gets a large repair six times")
     func repairPace() throws {
         guard case .status(_, let status) = party.status(after: 0, seat) else { throw CancellationError() }
-        var (pace, count) = (RepairPace(turn: 0), 0)
+        var pace = RepairPace(turn: 0)
+        var count = 0
         for now in stride(from: Int64(0), to: 65_000_000_000, by: 100_000_000)
         where pace.allowsLarge(for: status, behind: 1000, at: now) {
             pace.noteSent(bytes: 1 << 20, at: now)

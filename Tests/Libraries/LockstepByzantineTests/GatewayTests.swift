@@ -63,7 +63,8 @@ struct GatewayTests {
 
     @Test("A large checkpoint and a decision that three parties send are logged once, unless the update fails")
     func history() throws {
-        let (port, state) = (try Port(), [UInt8](repeating: 7, count: 3 << 20))
+        let port = try Port()
+        let state = [UInt8](repeating: 7, count: 3 << 20)
         defer { port.close() }
         let certificate = port.all.certificate(
             Statement(.checkpoint, sequence: 64, digest: Executor.digest(ofState: state)))

@@ -48,7 +48,8 @@ private final class Parties {
     func configuration(_ name: String, cluster: String, expecting: Int = 1) -> NodeConfiguration {
         var configuration = NodeConfiguration(
             cluster: "\(host)-\(cluster)", name: name, expecting: expecting, dataDirectory: "\(folder.path)/\(name)")
-        (configuration.key, configuration.failureTimeout) = (.secret(Array(repeating: 1, count: 32)), .seconds(2))
+        configuration.key = .secret(Array(repeating: 1, count: 32))
+        configuration.failureTimeout = .seconds(2)
         return configuration
     }
 

@@ -9,10 +9,12 @@ struct ArrayTests {
         "Every range of an array can be replaced as in `Array`, and a copy stays as it was",
         arguments: [0, 1, 2, 5, 33])
     func everyRange(size: Int) {
-        let (array, model) = (ReplicatedArray(0..<size), Array(0..<size))
+        let array = ReplicatedArray(0..<size)
+        let model = Array(0..<size)
         for start in 0...size {
             for end in start...size {
-                var (changed, expected) = (array, model)
+                var changed = array
+                var expected = model
                 let elements = Array(100..<100 + (start + end) % 3)
                 changed.replaceSubrange(start..<end, with: elements)
                 expected.replaceSubrange(start..<end, with: elements)
@@ -24,7 +26,9 @@ struct ArrayTests {
 
     @Test("An array that grows and shrinks at both ends has the hash of one that was built at once")
     func bothEnds() {
-        var (random, array, model) = (SeededRandom(seed: 2), ReplicatedArray<Int>(), [Int]())
+        var random = SeededRandom(seed: 2)
+        var array = ReplicatedArray<Int>()
+        var model = [Int]()
         for step in 0..<6000 {
             switch (step < 2500, Int.random(in: 0..<5, using: &random)) {
             case (_, 0) where !model.isEmpty:

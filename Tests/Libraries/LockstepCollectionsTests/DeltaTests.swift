@@ -17,7 +17,8 @@ distributed actor Warehouse {
 
     distributed func fill(_ count: Int) {
         for number in 0..<count {
-            (stock["item \(number) with a long name"], prices[number]) = (number, Array(0..<100))
+            stock["item \(number) with a long name"] = number
+            prices[number] = Array(0..<100)
             flagged.insert(number)
             orders.append("order \(number)")
         }
@@ -29,7 +30,8 @@ distributed actor Warehouse {
         for step in 0..<count {
             let number =
                 step < 2 ? [prices.first?.key, prices.last?.key][step] ?? 0 : Int.random(in: -5..<2100, using: &random)
-            let (name, isRemoval) = ("item \(number) with a long name", Bool.random(using: &random))
+            let name = "item \(number) with a long name"
+            let isRemoval = Bool.random(using: &random)
             (stock[name], prices[number], note) = isRemoval ? (nil, nil, name) : (step, [step], name)
             if isRemoval { flagged.remove(number) } else { flagged.insert(number) }
             switch Int.random(in: 0..<5, using: &random) {
@@ -43,7 +45,10 @@ distributed actor Warehouse {
     }
 
     distributed func clear(_ count: Int) {
-        for number in 0..<count { (stock["item \(number) with a long name"], prices[number]) = (nil, nil) }
+        for number in 0..<count {
+            stock["item \(number) with a long name"] = nil
+            prices[number] = nil
+        }
         orders.removeFirst(count)
     }
 
@@ -144,11 +149,13 @@ struct DeltaTests {
 
     @Test("The signatures of deltas verify, also on a member that has received them")
     func signed() async throws {
-        let (folder, key) = (try TemporaryFolder(), try SignerKey(name: "test"))
+        let folder = try TemporaryFolder()
+        let key = try SignerKey(name: "test")
         try Data(key.text.utf8).write(to: URL(filePath: "\(folder.path)/key"))
         chmod("\(folder.path)/key", 0o600)
         var options = GroupOptions(durability: .everyMember)
-        (options.signing, options.snapshots.retention) = (HistorySigning(keyFile: "\(folder.path)/key"), .everything)
+        options.signing = HistorySigning(keyFile: "\(folder.path)/key")
+        options.snapshots.retention = .everything
         try await withTestCluster(of: 3, durable: true) { cluster in
             let warehouse = try await host(in: cluster, deltas: 2, options: options)
             let path = try snapshots(of: "c", in: cluster).path

@@ -23,7 +23,8 @@ struct KeySearchTests {
     @Test("Every member's status names the key that one replica lacks, or has with another value", arguments: [nil, 2])
     func namesTheKey(wrong: Int?) async throws {
         try await withCluster(of: 3) { nodes in
-            var (options, shelves) = (GroupOptions(), [Shelves.Handle]())
+            var options = GroupOptions()
+            var shelves = [Shelves.Handle]()
             options.auditInterval = 1
             options.onDivergence = .report
             for node in nodes {

@@ -10,13 +10,17 @@ import Testing
 struct MapTests {
     /// Grows and shrinks a map at random, and compares it and its earlier copies with dictionaries.
     private func compareWithDictionary<Map: ReplicatedMapProtocol<Int, Int>>(_: Map.Type, check: (Map) -> Void) {
-        var (random, map, model) = (SeededRandom(seed: 1), Map(), [Int: Int]())
+        var random = SeededRandom(seed: 1)
+        var map = Map()
+        var model = [Int: Int]()
         var copies: [(Map, [Int: Int])] = []
         for step in 0..<12_000 {
             let key = step < 8000 ? Int.random(in: 0..<2500, using: &random) : step % 2500
             switch step < 8000 ? Int.random(in: 0..<8, using: &random) : step % 2 {
             case 0: #expect(map.removeValue(forKey: key) == model.removeValue(forKey: key))
-            case 1: (map[key], model[key]) = (nil, nil)
+            case 1:
+                map[key] = nil
+                model[key] = nil
             case 2:
                 map[key]? += 1
                 model[key]? += 1
@@ -71,7 +75,8 @@ struct MapTests {
         let models = (0..<16).map { bits in Set((0..<4).filter { bits >> $0 & 1 == 1 }) }
         for one in models {
             for other in models {
-                let (left, right) = (ReplicatedSet(one), ReplicatedSet(other))
+                let left = ReplicatedSet(one)
+                let right = ReplicatedSet(other)
                 #expect(left.union(right) == ReplicatedSet(one.union(other)))
                 #expect(left.intersection(right) == ReplicatedSet(one.intersection(other)))
                 #expect(left.subtracting(right) == ReplicatedSet(one.subtracting(other)))
@@ -104,7 +109,9 @@ struct MapTests {
         var map = ReplicatedSortedMap((0..<200).map { (key: 2 * $0, value: 0) })
         let revision = map.revision
         #expect(map.unchangedRuns(since: revision) == [UnchangedRun(0..<200)])
-        (map[20], map[101], map[300]) = (1, 1, nil)
+        map[20] = 1
+        map[101] = 1
+        map[300] = nil
         #expect(map.unchangedRuns(since: revision)?.map(\.offsets) == [0..<10, 11..<51, 52..<150, 151..<200])
     }
 
@@ -137,7 +144,8 @@ struct MapTests {
     func nested() {
         var shelves = ReplicatedMap<String, Shelf>()
         for item in 0..<2000 { shelves["a", default: Shelf()].items[item] = Counted() }
-        let (before, nodes) = (stateHash(shelves), shelves["a"]?.items.entries.tree.nodes)
+        let before = stateHash(shelves)
+        let nodes = shelves["a"]?.items.entries.tree.nodes
         Counted.encodings.store(0, ordering: .relaxed)
         shelves["a"]?.items[5]?.number += 1
         #expect(stateHash(shelves) != before)
@@ -148,7 +156,9 @@ struct MapTests {
     @Test("The collections read the encodings of the standard types, and write the same bytes")
     func encoding() throws {
         let model = Dictionary(uniqueKeysWithValues: (0..<300).map { ("key \($0)", [$0]) })
-        let (map, sorted, set) = (ReplicatedMap(model), ReplicatedSortedMap(model), ReplicatedSet(model.keys))
+        let map = ReplicatedMap(model)
+        let sorted = ReplicatedSortedMap(model)
+        let set = ReplicatedSet(model.keys)
         #expect(try converted(map) == model && converted(sorted) == model && converted(set) == Set(model.keys))
         #expect(try converted(model) == map && converted(model) == sorted && converted(Set(model.keys)) == set)
         #expect(try JSONDecoder().decode(type(of: map), from: JSONEncoder().encode(map)) == map)

@@ -14,7 +14,8 @@ struct ReductionTests {
     @Test("Integers of every type wrap around, and their average is exact")
     func integers() {
         func check<Element: CollectiveElement & FixedWidthInteger>(_: Element.Type) {
-            let (most, least) = (Element.max, Element.min)
+            let most = Element.max
+            let least = Element.min
             let inputs: [[Element]] = [[most, least, 7], [most, least, 2], [most, least + 3, 2]]
             let (sum, cube): ([Element], Element) = ([most &* 3, least &+ 3, 11], most &* most &* most)
             let expected: [Reduction: [Element]] = [

@@ -19,7 +19,8 @@ private func error(of body: () async throws -> some Sendable) async -> Collectiv
 
 private func connect(to node: Node, as name: String) async throws -> Client {
     var configuration = ClientConfiguration(cluster: node.configuration.cluster)
-    (configuration.key, configuration.name) = (node.configuration.key, name)
+    configuration.key = node.configuration.key
+    configuration.name = name
     return try await Client.connect(configuration)
 }
 
@@ -33,8 +34,10 @@ private func sum(of ranks: [Int], count: Int) -> [Float] {
 }
 
 private func checkAllOperations(in teams: [Team], count: Int) async throws {
-    let (all, ranks) = (teams[0].participants, Array(teams.indices))
-    let (inputs, total) = (ranks.map { input($0, count: count) }, sum(of: ranks, count: count))
+    let all = teams[0].participants
+    let ranks = Array(teams.indices)
+    let inputs = ranks.map { input($0, count: count) }
+    let total = sum(of: ranks, count: count)
     let chunks = try await each(of: teams) { team in
         var own = inputs[team.rank]
         #expect(try await team.barrier() == all)

@@ -132,9 +132,8 @@ struct ClientTests {
     @Test("A client watches a map with large values")
     func isSeenByThemHoweverLargeItIs() async throws {
         try await withMembersAndClients { members, _, clients in
-            let (own, theirs) = (
-                members[0].map("files", of: [UInt8].self), clients[0].coordination.map("files", of: [UInt8].self)
-            )
+            let own = members[0].map("files", of: [UInt8].self)
+            let theirs = clients[0].coordination.map("files", of: [UInt8].self)
             let file = [UInt8](repeating: 7, count: 200_000)
             for number in 0..<4 { _ = try await own.set(file, for: "\(number)") }
             var watch = theirs.watch().makeAsyncIterator()

@@ -14,10 +14,12 @@ struct DurableCoordinationTests {
         let root = "\(FileManager.default.temporaryDirectory.path)/lockstep-\(cluster)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
-            ($0.cluster, $0.dataDirectory) = (cluster, "\(root)/\($0.name)")
+            $0.dataDirectory = "\(root)/\($0.name)"
+            $0.cluster = cluster
         }
         var options = Coordination.Options()
-        (options.group.durability, options.grace) = (.everyMember, .seconds(4))
+        options.group.durability = .everyMember
+        options.grace = .seconds(4)
 
         let former = try await withCluster(of: 2, configure: configure) { nodes in
             let shared = try await coordinations(of: nodes, options)[0]
@@ -118,7 +120,9 @@ private struct RestartedNode {
         var configuration = NodeConfiguration(cluster: name, name: "a", expecting: 1, dataDirectory: "\(root)/a")
         if fabric != .sharedMemory {
             let address = NodeAddress("127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined(), port: 7400)
-            (configuration.fabric, configuration.seeds, configuration.listen) = (fabric, [address], address)
+            configuration.fabric = fabric
+            configuration.seeds = [address]
+            configuration.listen = address
         }
         var options = Coordination.Options()
         options.group.durability = .everyMember

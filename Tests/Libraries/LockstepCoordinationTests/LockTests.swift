@@ -174,7 +174,8 @@ struct LockTests {
     func ofANodeThatLeavesAreGivenBackBeforeOthersHaveThem() async throws {
         try await withCoordinations(of: 2) { coordinations, nodes in
             let end = End()
-            let (lock, other) = (coordinations[1].lock("x"), coordinations[0].lock("x"))
+            let lock = coordinations[1].lock("x")
+            let other = coordinations[0].lock("x")
             let holder = Task {
                 try await lock.withLock { _ in
                     defer { end.hasCome.withLock { $0 = true } }

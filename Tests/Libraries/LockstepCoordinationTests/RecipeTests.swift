@@ -40,7 +40,9 @@ struct RecipeTests {
     /// Runs the recipes on `c`. The recipes that wait begin before the pause.
     private func runAll(in cluster: InterruptedCluster, _ storage: Recipes.Storage, round: Int) async throws {
         let shared = try await cluster.start()
-        let (a, c, node) = (shared[0], shared[2], try cluster.nodes["c"])
+        let a = shared[0]
+        let node = try cluster.nodes["c"]
+        let c = shared[2]
         let recipes = Recipes()
         let endless: [Task<Void, any Error>] = [
             Task { try await recipes.runScheduler(node, as: "carol") }, Task { try await recipes.follow(c) },

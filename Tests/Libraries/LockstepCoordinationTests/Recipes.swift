@@ -56,7 +56,8 @@ struct Recipes: Sendable {
 
         func write(_ text: String, token: FencingToken) throws {
             guard token >= greatest else { throw Refused() }
-            (greatest, content) = (token, text)
+            greatest = token
+            content = text
         }
     }
 

@@ -11,7 +11,8 @@ struct RejoiningWaitTests {
     func countOnce(isLate: Bool) async throws {
         try await InterruptedCluster.run(grace: .seconds(isLate ? 4 : 3600)) { cluster in
             let shared = try await cluster.start()
-            let (a, c) = (shared[0], shared[2])
+            let a = shared[0]
+            let c = shared[2]
             let names = ["during", "after"]
             let parties = names.map { name in Task { try await c.barrier(name, parties: 2).wait() } }
             let callers = names.map { name in
@@ -43,7 +44,8 @@ struct RejoiningWaitTests {
     func waitsGoOn() async throws {
         try await InterruptedCluster.run { cluster in
             let shared = try await cluster.start()
-            let (a, c) = (shared[0], shared[2])
+            let a = shared[0]
+            let c = shared[2]
             let state = Task { try await c.store.group.wait(timeout: .seconds(3600)) { $0.count(of: "x") == 1 } }
             let item = Task { try await c.queue("jobs", of: Int.self).withNext(timeout: .seconds(3600)) { $0 } }
             var watch = c.map("m", of: Int.self).watch().makeAsyncIterator()

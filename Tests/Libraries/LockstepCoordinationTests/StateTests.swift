@@ -137,7 +137,8 @@ struct StateTests {
     func itemIsDeadAfterItsLastAttempt() {
         var queue = ItemQueue()
         var item = ItemQueue.Item(number: 1, bytes: [])
-        (item.retries.attemptsMax, item.caller) = (2, party(9))
+        item.caller = party(9)
+        item.retries.attemptsMax = 2
         queue.offer(item)
         func hand(to number: UInt64) {
             queue.wait(party(number))

@@ -118,7 +118,8 @@ extension Accounts.Sharded {
         let callers = (0..<4).map { _ in
             Task {
                 while !Task.isCancelled {
-                    let (payer, payee) = (names[.random(in: 0..<200)], names[.random(in: 0..<200)])
+                    let payer = names[.random(in: 0..<200)]
+                    let payee = names[.random(in: 0..<200)]
                     do {
                         _ = try await Task { try await transfer(.random(in: 1...60), from: payer, to: payee) }.value
                     } catch is Overdrawn {}

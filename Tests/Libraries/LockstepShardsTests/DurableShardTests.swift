@@ -80,9 +80,8 @@ struct DurableShardTests {
                 for name in ["a", "b"] {
                     var configuration = NodeConfiguration(
                         cluster: cluster, name: name, expecting: 2, dataDirectory: "\(folder.path)/\(name)")
-                    (configuration.failureTimeout, configuration.key) = (
-                        .seconds(2), .secret(Array(repeating: 7, count: 32))
-                    )
+                    configuration.failureTimeout = .seconds(2)
+                    configuration.key = .secret(Array(repeating: 7, count: 32))
                     tasks.addTask { [configuration] in try await Node.join(configuration) }
                 }
                 return try await tasks.reduce(into: []) { $0.append($1) }

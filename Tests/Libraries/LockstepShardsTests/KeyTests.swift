@@ -25,12 +25,12 @@ struct KeyTests {
     func layouts(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let count = random.pick([1, 3, 7, 1024])
-        var (layout, owners) = (
-            SlotLayout(shards: count), Slot.all.map { SlotLayout.firstOwner(of: $0, shards: count) }
-        )
+        var layout = SlotLayout(shards: count)
+        var owners = Slot.all.map { SlotLayout.firstOwner(of: $0, shards: count) }
         for _ in 0..<50 {
             let ends = (0..<2).map { _ in random.pick([0, 5462, Slot.count, random.pick(0...Slot.count)]) }.sorted()
-            let (slots, shard) = (ends[0]..<ends[1], random.pick(0...2))
+            let slots = ends[0]..<ends[1]
+            let shard = random.pick(0...2)
             layout.assign(slots, to: shard)
             owners.replaceSubrange(slots, with: repeatElement(shard, count: slots.count))
         }
@@ -57,9 +57,11 @@ struct KeyTests {
         for number in 0..<5000 {
             let key = "{\(number % 40)}\(number % 700)"
             if number % 7 == 0 {
-                (map[key], plain[key]) = (nil, nil)
+                map[key] = nil
+                plain[key] = nil
             } else {
-                (map[key], plain[key]) = (number, number)
+                map[key] = number
+                plain[key] = number
             }
         }
         #expect(try WireWriter.bytes(of: map) == WireWriter.bytes(of: plain))

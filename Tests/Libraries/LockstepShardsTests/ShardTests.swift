@@ -115,7 +115,8 @@ struct ResizeTests {
     func underLoad() async throws {
         try await withCluster(of: 3) { nodes in
             var options = GroupOptions()
-            (options.restoresOneIn, options.auditInterval) = (50, 16)
+            options.restoresOneIn = 50
+            options.auditInterval = 16
             let handles = try await hostAccounts(on: nodes, options: options)
             try await handles[0].fill()
             let large = [UInt8](repeating: 7, count: 100_000)
@@ -153,7 +154,8 @@ struct ResizeTests {
     func aboveTheValueLimit() async throws {
         try await withCluster(of: 3, configure: { $0.valueLimitBytes = 1 << 16 }) { nodes in
             let accounts = try await hostAccounts(on: nodes, shards: 2, placement: .replicas(1))[0]
-            let (some, note) = (Array(names.prefix(12)), [UInt8](repeating: 7, count: 15_000))
+            let some = Array(names.prefix(12))
+            let note = [UInt8](repeating: 7, count: 15_000)
             for name in some { try await accounts.annotate(name, with: note) }
             #expect(try await accounts.sum(of: some) == 0)
             for _ in 0..<6 { try await accounts.extendNote(of: "long", by: note) }

@@ -50,14 +50,16 @@ struct DurableProcessTests {
     @Test("The durable report fails if a figure is missing")
     func reportNeedsItsFigures() throws {
         var report = DurableReport()
-        (report.rate, report.memoryRate) = (600, 1200)
+        report.rate = 600
+        report.memoryRate = 1200
         #expect(throws: (any Error).self) { try report.checkGoalsHaveFigures() }
         #expect(try report.json.line().hasMembers(#""ratioToMemory":0.500"#))
     }
 
     @Test("An update that a peer refuses is not counted")
     func refusedUpdatesAreErrors() throws {
-        var (etcd, zooKeeper) = (EtcdPeer(), ZooKeeperPeer())
+        var etcd = EtcdPeer()
+        var zooKeeper = ZooKeeperPeer()
         let trailersOnly: ArraySlice<UInt8> = [0, 0, 0, 1, 5, 0, 0, 0, 1]
         #expect(throws: ProgramFailure.self) { try etcd.receiveFrame(trailersOnly) }
         _ = try zooKeeper.receiveFrame([0, 0, 0, 0])

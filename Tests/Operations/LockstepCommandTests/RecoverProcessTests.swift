@@ -34,7 +34,8 @@ final class RecoverProcessTests: Sendable {
     deinit { try? FileManager.default.removeItem(atPath: root) }
 
     private func configure(_ configuration: inout NodeConfiguration) {
-        (configuration.cluster, configuration.dataDirectory) = (cluster, "\(root)/\(configuration.name)")
+        configuration.dataDirectory = "\(root)/\(configuration.name)"
+        configuration.cluster = cluster
     }
 
     private func host(on node: Node) async throws -> SurvivingCounter.Handle {

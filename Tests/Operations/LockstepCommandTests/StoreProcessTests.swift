@@ -45,7 +45,9 @@ struct StoreProcessTests {
         first.kill()
         first.waitForExit()
         let (second, _) = try await start(in: folder)
-        let (afterRestart, reply, next) = (try await watch.next(), try await ask(2, "INCR a"), try await watch.next())
+        let afterRestart = try await watch.next()
+        let reply = try await ask(2, "INCR a")
+        let next = try await watch.next()
         if case (.missed, .change(let change)) = (afterRestart, next) {
             #expect(try reply == ":4" && change.value() == 4)
         } else {

@@ -15,9 +15,12 @@ private struct Simulation {
 
     private struct Group {
         var log: [Entry] = []
-        var (committed, shipped, cut) = (0, 0, 0)
+        var committed = 0
+        var shipped = 0
+        var cut = 0
         /// The index of the snapshot that is on its way, and that of the last one that has arrived.
-        var (loading, snapshot) = (Int?.none, 0)
+        var loading = Int?.none
+        var snapshot = 0
 
         func time(at index: Int) -> Int64 { index == 0 ? 0 : log[index - 1].time }
     }
@@ -34,7 +37,8 @@ private struct Simulation {
         var random = SeededRandom(seed: seed)
         finder = CutFinder(timesMax: random.pick([4, 1000]))
         groups = Array(repeating: Group(), count: random.pick(2...4))
-        (self.random, self.flaw) = (random, flaw)
+        self.random = random
+        self.flaw = flaw
         for group in groups.indices { finder.begin("\(group)", at: 0, time: 0, cut: 0, least: 0) }
     }
 
@@ -71,7 +75,9 @@ private struct Simulation {
     /// Lets the mirror lose its place in a log.
     private mutating func beginAnew(_ group: Int) {
         guard case let index = groups[group].committed, index > groups[group].shipped else { return }
-        (groups[group].shipped, groups[group].loading, rounds) = (index, index, [])
+        groups[group].shipped = index
+        groups[group].loading = index
+        rounds = []
         finder.begin("\(group)", at: UInt64(index), time: groups[group].time(at: index), cut: 0, least: .max)
     }
 

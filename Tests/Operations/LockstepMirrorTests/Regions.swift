@@ -16,7 +16,8 @@ distributed actor Journal {
 
     @discardableResult
     distributed func add(_ bytes: [UInt8]) -> Int {
-        (count, last) = (count + 1, bytes)
+        count = count + 1
+        last = bytes
         return count
     }
 
@@ -51,7 +52,8 @@ final class Regions {
 
     private init() throws {
         folder = try TemporaryFolder()
-        (client.key, client.security) = (.secret(Array(repeating: 7, count: 32)), .plaintext)
+        client.key = .secret(Array(repeating: 7, count: 32))
+        client.security = .plaintext
     }
 
     static func with(_ body: (Regions) async throws -> Void) async throws {
@@ -72,7 +74,9 @@ final class Regions {
             var configuration = NodeConfiguration(
                 cluster: cluster ?? client.cluster, name: name, expecting: directories.count,
                 dataDirectory: path(directory))
-            (configuration.key, configuration.fabric, configuration.mirror) = (client.key, .auto(.plaintext), policy)
+            configuration.key = client.key
+            configuration.fabric = .auto(.plaintext)
+            configuration.mirror = policy
             configuration.failureTimeout = .seconds(2)
             return configuration
         }

@@ -48,7 +48,8 @@ struct MonitoringPortTests {
 
     @Test("A hundred idle connections do not end a health check that waits for its answer")
     func idleConnectionsBehindARequest() async throws {
-        let (asked, released) = (AsyncStream<Void>.makeStream(), AsyncStream<Void>.makeStream())
+        let asked = AsyncStream<Void>.makeStream()
+        let released = AsyncStream<Void>.makeStream()
         let port = try await HTTPPort(at: "127.0.0.1:0") { request in
             if request.path == "/slow" {
                 asked.continuation.finish()

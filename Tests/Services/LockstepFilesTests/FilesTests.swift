@@ -7,7 +7,8 @@ import Testing
 /// Hosts files on all nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
 func hostFiles(on cluster: TestCluster, durability: Durability = .inMemory) async throws -> [Files] {
     var options = GroupOptions(durability: durability)
-    (options.restoresOneIn, options.auditInterval) = (50, 10)
+    options.restoresOneIn = 50
+    options.auditInterval = 10
     var all: [Files] = []
     for task in try cluster.names.map({ try cluster[$0] }).map({ node in
         Task { [options] in try await node.files(options: options) }
@@ -36,7 +37,9 @@ struct FilesTests {
     @Test("Under a read lease every change is refused, and a typed change waits and ends the epoch")
     func readLeases() async throws {
         try await withFiles { files in
-            let (tree, file, other) = (files.tree, Location(Location.root, [97]), Location(Location.root, [98]))
+            let tree = files.tree
+            let file = Location(Location.root, [97])
+            let other = Location(Location.root, [98])
             let new = NewFile(mode: 0o100644, user: 0, group: 0)
             #expect(try await [tree.grantLease(1), tree.grantLease(2)] == [1, 1])
             let changes: [() async throws -> Any] = [
@@ -58,7 +61,8 @@ struct FilesTests {
     @Test("Random writes, appends and truncations leave the bytes that they leave in an array")
     func contents() async throws {
         try await withFiles { files in
-            var (model, seed) = ([UInt8](), UInt64(1))
+            var model = [UInt8]()
+            var seed = UInt64(1)
             func pick(below bound: Int) -> Int {
                 seed = seed &* 6_364_136_223_846_793_005 &+ 1
                 return Int(seed >> 33) % bound
@@ -68,7 +72,8 @@ struct FilesTests {
             }
             try await files.create("a")
             for step in 1...150 {
-                let (offset, bytes) = (pickOffset(), [UInt8](repeating: UInt8(step), count: 1 + pickOffset() / 2))
+                let offset = pickOffset()
+                let bytes = [UInt8](repeating: UInt8(step), count: 1 + pickOffset() / 2)
                 switch pick(below: 4) {
                 case 0:
                     try await files.truncate("a", to: offset)
@@ -175,11 +180,13 @@ struct FilesTests {
     @Test("An open file outlives its name, and the end of its session frees its locks and its space")
     func sessions() async throws {
         try await withCluster(of: 1) { nodes in
-            let (files, node) = (try await nodes[0].files(options: GroupOptions()), nodes[0].configuration)
+            let files = try await nodes[0].files(options: GroupOptions())
+            let node = nodes[0].configuration
             var configuration = ClientConfiguration(cluster: node.cluster)
             configuration.key = node.key
             let clients = [try await Client.connect(configuration), try await Client.connect(configuration)]
-            let (first, second) = (try await clients[0].files().tree, try await clients[1].files().tree)
+            let first = try await clients[0].files().tree
+            let second = try await clients[1].files().tree
             let file = Location(try await files.write([1], to: "a").id)
             _ = try await (
                 first.open(file, as: 1, for: 0, truncates: false), second.open(file, as: 2, for: 0, truncates: false)

@@ -19,7 +19,8 @@ private final class LeaseSimulation {
     private var caches: [AttributeCache]
 
     init(seed: UInt64, flaw: Flaw? = nil) {
-        (self.flaw, random) = (flaw, SeededRandom(seed: seed))
+        self.flaw = flaw
+        random = SeededRandom(seed: seed)
         caches = Array(repeating: AttributeCache(at: start), count: 2)
         for mount in caches.indices { read(mount) }
         for _ in 0..<2 { write() }

@@ -22,17 +22,23 @@ private final class Simulation {
     /// A connection. Each end learns of a break at a time of its own.
     private final class Wire {
         let (peer, dispatcher): (Peer, Dispatcher)
-        var (up, down) = ([Packet](), [Packet]())
+        var up = [Packet]()
+        var down = [Packet]()
         var isBroken = false
 
-        init(_ peer: Peer, _ dispatcher: Dispatcher) { (self.peer, self.dispatcher) = (peer, dispatcher) }
+        init(_ peer: Peer, _ dispatcher: Dispatcher) {
+            self.peer = peer
+            self.dispatcher = dispatcher
+        }
     }
 
     private final class Process<Party: Role> {
         var role: Party
         var wire: Wire?
         /// For a worker: its stage, the inputs that it runs, and the results that it keeps.
-        var (stage, running, shelf) = (0, [Value]?.none, [UInt64: [UInt8]]())
+        var stage = 0
+        var running = [Value]?.none
+        var shelf = [UInt64: [UInt8]]()
         var depot: UInt64 = 0
 
         init(_ role: Party) { self.role = role }
@@ -62,7 +68,8 @@ private final class Simulation {
             return Graph.Stage(name: "s\(stage)", inputs: inputs, options: options)
         }
         graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
-        (self.random, self.flaw) = (random, flaw)
+        self.random = random
+        self.flaw = flaw
         callers = (0..<2).map { _ in Process(CallerState(pipeline: "p", encoding: "")) }
         for stage in stages.indices { for _ in 0..<self.random.pick(1...3) { workers.append(makeWorker(stage)) } }
     }
@@ -106,7 +113,8 @@ private final class Simulation {
     private func submit() {
         let stage = random.pick(0...graph.stages.count - 1)
         let kind = random.oneIn(15) ? Kind.bad(stage: stage) : random.oneIn(30) ? .deadly(stage: stage) : .good
-        let (number, deadline) = (requests.count, random.oneIn(10) ? time + 5_000_000 : 1 << 50)
+        let number = requests.count
+        let deadline = random.oneIn(10) ? time + 5_000_000 : 1 << 50
         requests.append(Request(kind: kind, deadline: deadline))
         callers[number % 2].role.submit(UInt64(number), [.bytes(argument(of: number))], deadline: deadline)
     }
@@ -149,7 +157,8 @@ private final class Simulation {
     private func makeWorker(_ stage: Int) -> Process<WorkerState> {
         let worker = Process(WorkerState(graph, stage: stage, nil))
         lastID += 1
-        (worker.stage, worker.depot) = (stage, random.oneIn(2) ? lastID : 0)
+        worker.stage = stage
+        worker.depot = random.oneIn(2) ? lastID : 0
         return worker
     }
 
@@ -168,7 +177,8 @@ private final class Simulation {
     }
 
     private func work(_ index: Int) {
-        let (worker, stage) = (workers[index], graph.stages[workers[index].stage])
+        let worker = workers[index]
+        let stage = graph.stages[workers[index].stage]
         guard let values = worker.running.take() else {
             worker.running = worker.role.start()
             return check(worker.running?.count ?? 0 <= stage.options.batch * stage.inputs.count, "a batch is too large")
@@ -203,12 +213,17 @@ private final class Simulation {
     // MARK: - The network
 
     /// Breaks a connection. The messages that the dispatcher has been sent still arrive.
-    private func cut(_ wire: Wire) { (wire.isBroken, wire.down) = (true, []) }
+    private func cut(_ wire: Wire) {
+        wire.isBroken = true
+        wire.down = []
+    }
 
     private func serve<Party>(_ process: Process<Party>) {
         if process.wire?.isBroken == true {
             process.role.disconnect()
-            (process.wire, process.role.outbox, process.shelf) = (nil, [], [:])
+            process.wire = nil
+            process.role.outbox = []
+            process.shelf = [:]
         } else if let wire = process.wire {
             if !wire.down.isEmpty, case let packet = wire.down.removeFirst() {
                 if case .release(let numbers) = packet.message, flaw != .releasesAreLost {

@@ -22,7 +22,8 @@ private func review() throws -> Pipeline<String, String> { try Pipeline("review"
 
 private func connect(to node: Node) async throws -> Client {
     var configuration = ClientConfiguration(cluster: node.configuration.cluster)
-    (configuration.key, configuration.security) = (node.configuration.key, .plaintext)
+    configuration.key = node.configuration.key
+    configuration.security = .plaintext
     configuration.seeds = node.configuration.fabric.isTCP ? node.membership.view.members.compactMap(\.address) : []
     return try await Client.connect(configuration)
 }
@@ -44,7 +45,9 @@ private func code(of call: () async throws -> some Any) async -> PipelineError.C
 
 private func useTCP(_ configuration: inout NodeConfiguration) {
     let address = NodeAddress("127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined(), port: 7400)
-    (configuration.fabric, configuration.listen, configuration.seeds) = (.tcp(.plaintext), address, [address])
+    configuration.fabric = .tcp(.plaintext)
+    configuration.listen = address
+    configuration.seeds = [address]
 }
 
 @Suite("Pipelines", .timeLimit(.minutes(10)))
@@ -53,7 +56,8 @@ struct PipelineTests {
     func answers() async throws {
         try await withCluster(of: 1) { nodes in
             try await host(on: nodes)
-            let (client, pipeline) = (try await connect(to: nodes[0]), try review())
+            let client = try await connect(to: nodes[0])
+            let pipeline = try review()
             let remote = try client.pipeline(pipeline)
             let serving = Task { try await client.serve(pipeline) }
             defer { serving.cancel() }
@@ -106,8 +110,10 @@ struct PipelineTests {
     func failover() async throws {
         try await withTestCluster(of: 3) { cluster in
             try await host(on: cluster.names.map { try cluster[$0] })
-            let (client, pipeline) = (try await connect(to: cluster["b"]), try review())
-            let (remote, answered) = (try client.pipeline("review", from: String.self, to: String.self), Counter())
+            let client = try await connect(to: cluster["b"])
+            let pipeline = try review()
+            let remote = try client.pipeline("review", from: String.self, to: String.self)
+            let answered = Counter()
             var serving = Task { try await client.serve(pipeline) }
             defer { serving.cancel() }
             let load = (0..<8).map { task in
@@ -149,7 +155,8 @@ struct PipelineTests {
     func deadlines() async throws {
         try await withCluster(of: 1) { nodes in
             try await host(on: nodes)
-            let (client, runs) = (try await connect(to: nodes[0]), Counter())
+            let client = try await connect(to: nodes[0])
+            let runs = Counter()
             let first = Stage("first") { (numbers: [Int]) in numbers }
             let second = Stage("second") { (numbers: [Int]) in
                 runs.add()
@@ -182,7 +189,8 @@ struct PipelineTests {
     func depots() async throws {
         try await withCluster(of: 1, configure: useTCP) { nodes in
             try await host(on: nodes)
-            let (client, runs) = (try await connect(to: nodes[0]), Counter())
+            let client = try await connect(to: nodes[0])
+            let runs = Counter()
             let make = Stage("make") { (bytes: [UInt8]) in
                 runs.add()
                 return bytes.map { [UInt8](repeating: $0, count: 3 << 20) }

@@ -25,7 +25,8 @@ struct CommandTests {
     /// Options with which each replica is often rebuilt from its own snapshot, and compared with the others after each update.
     private var strict: GroupOptions {
         var options = GroupOptions()
-        (options.restoresOneIn, options.auditInterval) = (5, 1)
+        options.restoresOneIn = 5
+        options.auditInterval = 1
         return options
     }
 
@@ -45,9 +46,8 @@ struct CommandTests {
 
     @Test("The session of the tests has each command of the shards, and the documents have each command")
     func coverage() throws {
-        let (used, document) = (
-            Set(try session().map { $0.words[0].lowercased() }), try text(of: "../../../docs/store/commands.md")
-        )
+        let used = Set(try session().map { $0.words[0].lowercased() })
+        let document = try text(of: "../../../docs/store/commands.md")
         #expect(Command.all.filter { !$0.flags.contains(.atNode) && !used.contains($0.name) }.map(\.name) == ["watch"])
         let names = (Command.all + NodeCommands.all).map(\.name) + NodeCommands.absent
         #expect(names.filter { !document.contains("`\($0.uppercased())`") } == [])
@@ -110,7 +110,9 @@ struct CommandTests {
 struct ParserTests {
     /// Returns the commands in some bytes that arrive in pieces, and the error that ends them.
     private func parse(_ bytes: [UInt8], pieces size: Int) -> [String] {
-        var (parser, input, results) = (CommandParser(), ByteBuffer(), [String]())
+        var parser = CommandParser()
+        var input = ByteBuffer()
+        var results = [String]()
         do {
             for start in stride(from: 0, to: bytes.count, by: size) {
                 input.writeBytes(bytes[start...].prefix(size))

@@ -31,7 +31,8 @@ struct NamespaceTests {
     @Test("A conditional update takes place only at the version that it names", arguments: [1, 3])
     func conditions(shards: Int) async throws {
         try await withStore(shards: shards) { store in
-            let (one, other) = (store.namespaces[0], store.namespaces[1])
+            let one = store.namespaces[0]
+            let other = store.namespaces[1]
             let first = try await one.put(Profile(name: "Ann"), for: "user:1", if: .absent)
             await #expect(throws: StoreError.conflict(present: first)) {
                 try await other.put("x", for: "user:1", if: .absent)
@@ -59,7 +60,8 @@ struct NamespaceTests {
             var configuration = ClientConfiguration(cluster: store.nodes[0].configuration.cluster)
             configuration.key = store.nodes[0].configuration.key
             let client = try await Client.connect(configuration)
-            let (namespace, redis) = (try await client.namespace(), store.clients[1])
+            let namespace = try await client.namespace()
+            let redis = store.clients[1]
             var watch = try await namespace.watch(prefix: "n").makeAsyncIterator()
             try await namespace.put(41, for: "n")
             try await namespace.database(2).put(Profile(name: "Ann"), for: "n", timeToLive: .seconds(100))
@@ -131,10 +133,8 @@ struct NamespaceTests {
     @Test("A watch that is not read says that it has missed changes")
     func slowWatch() async throws {
         try await withStore(nodes: 1) { store in
-            var (slow, quick) = (
-                try await store.namespaces[0].watch().makeAsyncIterator(),
-                try await store.namespaces[0].watch().makeAsyncIterator()
-            )
+            var slow = try await store.namespaces[0].watch().makeAsyncIterator()
+            var quick = try await store.namespaces[0].watch().makeAsyncIterator()
             for _ in 0..<20 {
                 try await store.namespaces[0].put([UInt8](repeating: 1, count: 1 << 20), for: "large")
                 _ = try await quick.next()

@@ -18,7 +18,8 @@ actor RedisClient {
     init(_ server: RedisServer) throws {
         let file = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_in()
-        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), UInt16(server.address.port).bigEndian)
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = UInt16(server.address.port).bigEndian
         address.sin_addr.s_addr = inet_addr("127.0.0.1")
         var limit = timeval(tv_sec: 90, tv_usec: 0)
         setsockopt(file, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
@@ -72,7 +73,8 @@ actor RedisClient {
         while !input.contains(10) { try await receive() }
         let line = input.prefix { $0 != 13 }
         input = input.dropFirst(line.count + 2)
-        let (type, text) = (Unicode.Scalar(line.first ?? 0), String(decoding: line.dropFirst(), as: UTF8.self))
+        let type = Unicode.Scalar(line.first ?? 0)
+        let text = String(decoding: line.dropFirst(), as: UTF8.self)
         switch (type, Int(text) ?? 0) {
         case ("-", _): return "-" + text
         case ("_", _), ("$", -1), ("*", -1): return "nil"

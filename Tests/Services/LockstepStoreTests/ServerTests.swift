@@ -53,7 +53,8 @@ struct ServerTests {
     @Test("A transaction fails if a watched key was changed, or was created and removed again", arguments: [1, 4])
     func watching(shards: Int) async throws {
         try await withStore(shards: shards) { store in
-            let (client, other) = (store.clients[0], store.clients[1])
+            let client = store.clients[0]
+            let other = store.clients[1]
             for (change, result) in [
                 ("GET a", "[OK, OK]"), ("SET a 1", "nil"), ("DEL a", "nil"), ("FLUSHALL", "[OK, OK]"),
             ] {
@@ -135,7 +136,8 @@ struct ServerTests {
     @Test("A short command cannot ask for work or memory without end")
     func largeWork() async throws {
         try await withStore(nodes: 1) { store in
-            let (client, many) = (store.clients[0], String(repeating: " large", count: 200))
+            let client = store.clients[0]
+            let many = String(repeating: " large", count: 200)
             try await client("SETRANGE large 100000000 x", "RPUSH list large large large")
             #expect(try await client("MGET" + many).hasPrefix("-ERR The reply would exceed"))
             #expect(try await client("BITOP OR result" + many).contains("Split the work"))
@@ -191,11 +193,14 @@ struct ServerTests {
             let hash = try await store.clients[0].replies(to: [
                 ["MSET"] + names.flatMap { [$0, "1"] }, ["SCRIPT", "LOAD", "return KEYS[1]"],
             ])[1]
-            var (cursor, found, step) = ("0", Set<String>(), 0)
+            var cursor = "0"
+            var found = Set<String>()
+            var step = 0
             repeat {
                 let words = try await store.clients[step % 3]("SCAN \(cursor) COUNT 100").split { "[], ".contains($0) }
                     .map(String.init)
-                (cursor, step) = (words[0], step + 1)
+                cursor = words[0]
+                step = step + 1
                 found.formUnion(words.dropFirst())
                 if step == 3 { try await store.namespaces[0].resize(toShards: 4) }
             } while cursor != "0"
@@ -248,7 +253,8 @@ struct ServerTests {
     @Test("The maintenance of a store ends when its node has left because of a failed disk")
     func maintenanceEnds() async throws {
         try await withStore { store in
-            let (node, namespace) = (store.nodes[0], store.namespaces[0])
+            let node = store.nodes[0]
+            let namespace = store.namespaces[0]
             let group = try await namespace.shards.shards.shard(0).group
             #expect(!group.hasLeft)
             node.membership.giveUp(LockstepError(.storageFailed, "The disk is full."))
@@ -303,7 +309,8 @@ struct ServerTests {
     func passwords() async throws {
         var configuration = PortConfiguration(listen: "0.0.0.0:0")
         #expect(throws: LockstepError.self) { try configuration.check() }
-        (configuration.listen, configuration.password) = ("127.0.0.1:0", "secret")
+        configuration.listen = "127.0.0.1:0"
+        configuration.password = "secret"
         try await withCluster(of: 1) { nodes in
             try await TestStore.run(on: nodes, configuration: configuration) { store throws in
                 let client = store.clients[0]
@@ -325,9 +332,9 @@ struct ServerTests {
         configuration.bufferBytesMax = 8 << 20
         try await withCluster(of: 1) { nodes in
             try await TestStore.run(on: nodes, configuration: configuration) { store in
-                let (good, confused, deaf) = (
-                    store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0])
-                )
+                let good = store.clients[0]
+                let confused = try RedisClient(store.servers[0])
+                let deaf = try RedisClient(store.servers[0])
                 await confused.send(bytes: Array("PING\r\n*1\r\n+a\r\n".utf8))
                 #expect(
                     try await [confused.reply(), confused.reply()] == [
@@ -371,9 +378,9 @@ struct FailoverTests {
     )
     func failover() async throws {
         try await withDurableStore { cluster, store in
-            let (watcher, popper, subscriber) = (
-                store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0])
-            )
+            let watcher = store.clients[0]
+            let popper = try RedisClient(store.servers[0])
+            let subscriber = try RedisClient(store.servers[0])
             let draw = "return math.random(1e9)"
             let numbers = [try await store.clients[2].eval(draw), try await store.clients[2].eval(draw)]
             #expect(
@@ -425,7 +432,8 @@ struct FailoverTests {
     @Test("A write that is held is dropped when its client closes the connection, and runs once when its client waits")
     func heldWrites() async throws {
         try await withDurableStore { cluster, store in
-            let (impatient, patient) = (try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+            let impatient = try RedisClient(store.servers[0])
+            let patient = try RedisClient(store.servers[0])
             try await cluster.partition(["a"])
             try await store.clients[1]("SET other 1")
             while try cluster["a"].timeSinceLeaseExpired < .seconds(1) { try await Task.sleep(for: .milliseconds(20)) }

@@ -47,7 +47,8 @@ struct ConsumerGroupSimulationTests {
                     if group.phase == .joining { state = .outside }
                 }
             } catch {
-                (state, id) = (.outside, error == .unknownMember ? "" : id)
+                state = .outside
+                id = error == .unknownMember ? "" : id
             }
         }
     }
@@ -57,8 +58,11 @@ struct ConsumerGroupSimulationTests {
         arguments: 0..<10 as Range<UInt64>)
     func faults(seed: UInt64) {
         var random = SeededRandom(seed: seed)
-        var (group, clients, now) = (ConsumerGroup(), Array(repeating: Client(), count: 4), 0)
-        var (pausedUntil, owned) = (clients.map { _ in 0 }, [UInt8]())
+        var group = ConsumerGroup()
+        var clients = Array(repeating: Client(), count: 4)
+        var now = 0
+        var pausedUntil = clients.map { _ in 0 }
+        var owned = [UInt8]()
         for step in 0..<12_000 {
             let index = Int.random(in: clients.indices, using: &random)
             now += 10

@@ -39,7 +39,8 @@ private final class KafkaClient: Sendable {
 
     init(_ server: KafkaServer) {
         var address = sockaddr_in()
-        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), UInt16(server.address.port).bigEndian)
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = UInt16(server.address.port).bigEndian
         address.sin_addr.s_addr = inet_addr("127.0.0.1")
         _ = withUnsafeBytes(of: address) {
             connect(file, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, socklen_t($0.count))
@@ -59,7 +60,8 @@ private final class KafkaClient: Sendable {
     func exchange(_ frame: [UInt8], isLast: Bool = false) async -> ByteReader? {
         let response: [UInt8]? = await withCheckedContinuation { [file] done in
             queue.async {
-                var (request, length) = (ByteWriter(), UInt32(0))
+                var request = ByteWriter()
+                var length = UInt32(0)
                 request.bytes(frame)
                 _ = send(file, request.written, request.written.count, Int32(MSG_NOSIGNAL))
                 if isLast { shutdown(file, Int32(SHUT_WR)) }
@@ -305,7 +307,8 @@ struct KafkaTests {
                 try await KafkaClient(servers[0]).code(.saslHandshake, 1, [.string("GSSAPI")])
                     == .unsupportedSaslMechanism)
             for guess in ["default\0secre", "admin\0secret", "default\0secret"] {
-                let (client, isRight) = (KafkaClient(servers[0]), guess == "default\0secret")
+                let client = KafkaClient(servers[0])
+                let isRight = guess == "default\0secret"
                 #expect(try await client.code(.saslHandshake, 1, [.string("PLAIN")]) == ErrorCode.none)
                 #expect(
                     try await client.code(.saslAuthenticate, 1, [.bytes([0] + guess.utf8)])
@@ -362,10 +365,8 @@ struct KafkaTests {
         func damaged(_ intact: [UInt8]) -> [UInt8] {
             var bytes = intact
             for _ in 0..<Int.random(in: 1...2, using: &random) {
-                let (place, first) = (
-                    Int.random(in: bytes.indices, using: &random),
-                    [0, 1, 127, 128, 255, 255].randomElement(using: &random) ?? 0
-                )
+                let place = Int.random(in: bytes.indices, using: &random)
+                let first = [0, 1, 127, 128, 255, 255].randomElement(using: &random) ?? 0
                 let run = (place..<bytes.count).prefix([1, 1, 2, 4, 8].randomElement(using: &random) ?? 1)
                 for index in run { bytes[index] = index == place ? UInt8(first) : first & 1 == 0 ? 0 : 255 }
             }

@@ -9,7 +9,8 @@ import Testing
 /// Hosts streams in memory on some nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
 func hostStreams(on nodes: [Node], durability: Durability = .inMemory) async throws -> [Streams] {
     var options = GroupOptions(durability: durability)
-    (options.restoresOneIn, options.auditInterval) = (50, 10)
+    options.restoresOneIn = 50
+    options.auditInterval = 10
     var all: [Streams] = []
     for task in nodes.map({ node in Task { [options] in try await node.streams(options: options) } }) {
         all.append(try await task.value)
@@ -87,10 +88,8 @@ struct StreamTests {
             }
             for records in seen {
                 for partition in 0..<4 {
-                    let (own, written) = (
-                        records.filter { $0.id.partition == partition },
-                        zip(places, orders).filter { $0.0.partition == partition }
-                    )
+                    let own = records.filter { $0.id.partition == partition }
+                    let written = zip(places, orders).filter { $0.0.partition == partition }
                     #expect(own.map(\.id) == written.map(\.0) && own.map(\.id.offset) == Array(own.indices))
                     #expect(own.map(\.value) == written.map(\.1.value) && own.map(\.key) == written.map(\.1.key))
                 }
@@ -350,7 +349,8 @@ struct StreamTests {
                 }
             }
             defer { for task in [reading, consuming] { task.cancel() } }
-            var (seen, iterator) = (Set<String>(), values.makeAsyncIterator())
+            var seen = Set<String>()
+            var iterator = values.makeAsyncIterator()
             _ = try await written.append(1)
             while seen.count < 2, let value = try await iterator.next() { seen.insert(value) }
             try await cluster.partition(["c"])

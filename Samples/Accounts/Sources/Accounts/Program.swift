@@ -64,7 +64,9 @@ struct Program {
     /// Makes sixteen transfers at a time, and reports their number each second. Any error but a refusal ends the program.
     static func transfer(for seconds: Int, in accounts: Accounts.Sharded) async throws {
         for _ in 0..<seconds {
-            var (made, refused, end) = (0, 0, ContinuousClock.now + .seconds(1))
+            var made = 0
+            var refused = 0
+            var end = ContinuousClock.now + .seconds(1)
             while .now < end {
                 var calls: [Call<Void>] = []
                 for _ in 0..<16 {
@@ -100,7 +102,8 @@ struct Program {
 
     /// Counts the money in one query of all accounts, which is exact while transfers go on.
     static func audit(_ accounts: Accounts.Sharded) async throws {
-        let (money, counts) = (try await accounts.money(in: Array(numbers)), try await accounts.all.count())
+        let money = try await accounts.money(in: Array(numbers))
+        let counts = try await accounts.all.count()
         print(
             "The total is \(money), in \(counts.reduce(0, +)) accounts and \(try await accounts.shards.count) shards.")
     }

@@ -48,11 +48,14 @@ struct Bank {
     static func transfer(for seconds: Int, in accounts: Accounts.Handle) async throws {
         let numbers = 0..<max(try await accounts.count(), 1)
         for _ in 0..<seconds {
-            var (count, longest, end) = (0, Duration.zero, ContinuousClock.now + .seconds(1))
+            var count = 0
+            var longest = Duration.zero
+            var end = ContinuousClock.now + .seconds(1)
             while .now < end {
                 let start = ContinuousClock.now
                 try await accounts.transfer(1, from: .random(in: numbers), to: .random(in: numbers))
-                (count, longest) = (count + 1, max(longest, .now - start))
+                count = count + 1
+                longest = max(longest, .now - start)
             }
             print("\(count) transfers, the longest in \(Int(longest / .milliseconds(1))) ms")
         }

@@ -59,7 +59,10 @@ distributed actor Chain: ViewAware {
 
     /// Forms the chain from these members. Every member calls this; the first call counts, and later ones learn the chain.
     distributed func form(_ members: [UInt64]) {
-        if self.members.isEmpty { (self.members, hasData) = (members, true) }
+        if self.members.isEmpty {
+            self.members = members
+            hasData = true
+        }
         link.follow(self.members)
     }
 
@@ -100,7 +103,10 @@ distributed actor Chain: ViewAware {
     @Direct
     distributed func begin(with copy: Copy) {
         guard !hasData else { return }
-        (values, applied, pending, hasData) = (copy.values, copy.applied, copy.pending, true)
+        values = copy.values
+        applied = copy.applied
+        pending = copy.pending
+        hasData = true
         link.updates.replace(pending)
         if isTail { settle(upTo: applied) }
     }

@@ -28,7 +28,8 @@ enum Killing {
         var number = 0
         while true {
             number += 1
-            let (key, value) = (Int.random(in: 0..<keys), own * 1_000_000 + number)
+            let key = Int.random(in: 0..<keys)
+            let value = own * 1_000_000 + number
             let isWrite = Bool.random()
             say("\(client) \(number) begins \(now()) \(key) \(isWrite ? value : 0)")
             do {
@@ -128,7 +129,8 @@ enum Killing {
 
         /// Waits until so many more operations have ended.
         mutating func wait(for count: Int, by processes: [String: ChildProcess]) async throws {
-            let (target, limit) = (ended + count, ContinuousClock.now + .seconds(120))
+            let target = ended + count
+            let limit = ContinuousClock.now + .seconds(120)
             while ended < target {
                 for (name, process) in processes {
                     take(process.newLines())

@@ -17,7 +17,8 @@ struct FencedFile {
     private let checksTokens: Bool
 
     init(at path: String, checksTokens: Bool) {
-        (self.path, self.checksTokens) = (path, checksTokens)
+        self.path = path
+        self.checksTokens = checksTokens
     }
 
     /// Appends a line, unless the file has been written under a newer token.

@@ -28,7 +28,8 @@ package final class SharedMemoryBlock: Sendable {
         self.descriptor = descriptor
         self.size = size
         let region = Region(base: base, size: size)
-        (made, mirror) = (region, region.mirror)
+        made = region
+        mirror = region.mirror
     }
 
     /// Maps a block that another process has made. Its descriptor may be closed afterwards.
@@ -38,7 +39,8 @@ package final class SharedMemoryBlock: Sendable {
         guard result == 0, let base else { throw SharedMemoryBlock.failure(size, result) }
         self.descriptor = nil
         self.size = size
-        (made, mirror) = (nil, Mirror(base: base, size: size))
+        made = nil
+        mirror = Mirror(base: base, size: size)
     }
 
     deinit {

@@ -58,9 +58,12 @@ package struct VerbsEndpoint: Sendable, Equatable {
             words[4] <= UInt64.max - words[5], words[6...].allSatisfy({ $0 <= UInt32.max })
         else { throw FabricError("A peer sent an invalid RDMA address. Run one release on all nodes.") }
         isEthernet = words[1] == 1
-        (lid, mtu) = (UInt16(words[2]), UInt32(words[3]))
-        (mirrorAddress, mirrorSize) = (words[4], words[5])
-        (mirrorKey, firstPacket) = (UInt32(words[6]), UInt32(words[7]))
+        lid = UInt16(words[2])
+        mtu = UInt32(words[3])
+        mirrorAddress = words[4]
+        mirrorSize = words[5]
+        mirrorKey = UInt32(words[6])
+        firstPacket = UInt32(words[7])
         packetBytes = UInt32(words[8])
         partitionKey = UInt16(words[9])
         needsGlobalHeader = words[10] == 1

@@ -30,7 +30,9 @@ extension VerbsRoute {
         guard lockstep_rdmacm_find(&found, Self.timeout) == 0 else { return }
         let device = withUnsafeBytes(of: found.device) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
         guard device == choice.port.device, Int(found.port) == choice.port.number else { return }
-        (serviceLevel, trafficClass, flowLabel) = (found.service_level, found.traffic_class, found.flow_label)
+        serviceLevel = found.service_level
+        trafficClass = found.traffic_class
+        flowLabel = found.flow_label
         if found.hop_limit > 0 { hopLimit = found.hop_limit }
         if found.lid > 0 { lid = found.lid }
         if found.mtu > 0 { mtu = found.mtu }

@@ -22,7 +22,8 @@ package final class VerbsWaker: Sendable {
                 mend: "Raise the limit on open files of this process."
             )
         }
-        (leaving, leave) = (reader, writer)
+        leaving = reader
+        leave = writer
     }
 
     deinit {

@@ -16,7 +16,9 @@ package struct HistorySigner: Sendable {
     }
 
     package init(group: String, key: SignerKey, trusting others: [VerifierKey]) {
-        (self.group, self.key, trusted) = (group, key, [key.verifier] + others)
+        self.group = group
+        trusted = [key.verifier] + others
+        self.key = key
     }
 
     /// Checks all that a replica would load from the intact part of a stored history. The reader's history changes if signing
@@ -55,7 +57,8 @@ package struct HistorySigner: Sendable {
     private mutating func disclaim(_ versions: ClosedRange<UInt64>) {
         if !unattested.contains(versions) { unattested.append(versions) }
         guard unattested.count > Self.unattestedMax else { return }
-        let (one, other) = (unattested.removeFirst(), unattested[0])
+        let one = unattested.removeFirst()
+        let other = unattested[0]
         unattested[0] = min(one.lowerBound, other.lowerBound)...max(one.upperBound, other.upperBound)
     }
 
@@ -98,8 +101,12 @@ package struct HistorySigner: Sendable {
     }
 
     private func notes(_ checkpoint: Checkpoint, snapshot hash: [UInt8]? = nil) throws -> Notes {
-        var (head, snapshot) = (checkpoint, checkpoint)
-        (head.snapshot, head.unattested, snapshot.snapshot, snapshot.unattested) = (nil, unattested, hash, [])
+        var head = checkpoint
+        var snapshot = checkpoint
+        head.snapshot = nil
+        head.unattested = unattested
+        snapshot.snapshot = hash
+        snapshot.unattested = []
         return try Notes(
             head: SignedHead(position: head.position, note: key.sign(head.text)),
             snapshot: hash == nil ? nil : key.sign(snapshot.text))

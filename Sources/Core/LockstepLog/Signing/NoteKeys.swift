@@ -24,7 +24,9 @@ package struct VerifierKey: Sendable {
         var hash = [UInt8](repeating: 0, count: 32)
         let header = Array("\(name)\n".utf8) + [Self.ed25519]
         lockstep_sha256(&hash, 0, header, header.count, key, key.count)
-        (self.name, id, self.key) = (name, Array(hash.prefix(4)), key)
+        self.name = name
+        id = Array(hash.prefix(4))
+        self.key = key
     }
 
     /// Reads `name+id+key`.
@@ -52,7 +54,8 @@ package struct VerifierKey: Sendable {
     package func open(_ note: String) -> String? {
         let lines = note.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.last == "", let blank = lines.dropLast().lastIndex(of: "") else { return nil }
-        let (text, prefix) = (lines[...blank].joined(separator: "\n"), "— \(name) ")
+        let text = lines[...blank].joined(separator: "\n")
+        let prefix = "— \(name) "
         let signatures = lines[blank...].filter { $0.hasPrefix(prefix) }.compactMap {
             [UInt8](base64: $0.dropFirst(prefix.count))
         }
@@ -76,7 +79,8 @@ package struct SignerKey: Sendable {
     {
         var key = [UInt8](repeating: 0, count: 32)
         guard lockstep_signature_load() == 0, lockstep_ed25519_public_key(seed, &key) == 0 else { throw .unavailable }
-        (verifier, self.seed) = (VerifierKey(name: name, key: key), seed)
+        verifier = VerifierKey(name: name, key: key)
+        self.seed = seed
     }
 
     /// Reads `PRIVATE+KEY+name+id+key`.

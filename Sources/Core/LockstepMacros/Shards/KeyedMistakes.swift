@@ -62,7 +62,8 @@ struct KeyedMistakes {
         guard let body = function.body else { return }
         let finder = NameFinder(viewMode: .sourceAccurate)
         finder.walk(body)
-        let (parameters, keys) = (function.innerNames, function.keyNames)
+        let parameters = function.innerNames
+        let keys = function.keyNames
         let isUpdate =
             function.modifiers.contains("distributed") && !function.attributes.has("Query")
             && !function.attributes.has("Direct")

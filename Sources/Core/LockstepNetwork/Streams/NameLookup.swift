@@ -73,7 +73,8 @@ final class NameLookup: Resolver, Sendable {
     func cancelQueries() {}
 
     static let askSystem: Resolve = { address in
-        var (hints, list) = (addrinfo(), UnsafeMutablePointer<addrinfo>?.none)
+        var hints = addrinfo()
+        var list = UnsafeMutablePointer<addrinfo>?.none
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         guard getaddrinfo(address.host, "\(address.port)", &hints, &list) == 0, let list else { return [] }
         defer { freeaddrinfo(list) }

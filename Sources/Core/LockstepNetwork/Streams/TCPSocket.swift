@@ -166,7 +166,8 @@ final class TCPSocket: StreamSocket {
     /// Starts using the established connection.
     func begin(on channel: any Channel) {
         let (isClosed, isHandedOver) = state.withLock { state in
-            (state.channel, state.attempts) = (channel, [])
+            state.channel = channel
+            state.attempts = []
             beginSending(&state)
             return (state.isClosed, state.successor != nil)
         }

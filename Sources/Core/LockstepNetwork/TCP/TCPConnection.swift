@@ -171,7 +171,10 @@ extension TCPConnection.State {
 
     /// Removes and returns all queued buffers.
     fileprivate mutating func giveAll() -> [ByteBuffer] {
-        defer { (waiting, waitingBytes) = ([], 0) }
+        defer {
+            waiting = []
+            waitingBytes = 0
+        }
         return waiting
     }
 

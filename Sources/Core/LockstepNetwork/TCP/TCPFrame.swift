@@ -20,7 +20,8 @@ enum TCPFrame {
 
     /// The range that a head announces; nil if no correct peer with a region of that size sends it.
     static func range(_ head: UInt64, within size: Int) -> Range<Int>? {
-        let (start, count) = (Int(head & (1 << offsetBits - 1)), Int(head >> offsetBits))
+        let start = Int(head & (1 << offsetBits - 1))
+        let count = Int(head >> offsetBits)
         guard count <= bytesMax, (start | count) & 7 == 0, start <= size, count <= size - start else { return nil }
         return start..<start + count
     }

@@ -43,7 +43,9 @@
         ]
 
         private func flaw(of peer: PeerCertificate, whom: String) -> String {
-            let (now, until, from) = (time(nil), peer.validUntil, peer.validFrom)
+            let now = time(nil)
+            let until = peer.validUntil
+            let from = peer.validFrom
             let certificate = "The certificate of the \(whom), \(peer.owner),"
             if until < now { return "\(certificate) was valid until \(utcText(until)): \(Self.renewal) there." }
             if from > now {

@@ -29,9 +29,11 @@
 
         /// Returns two sessions that have shaken hands with each other, in memory.
         static func connectedPair(_ context: NIOSSLContext) throws -> (client: TLSSession, server: TLSSession) {
-            let (client, server) = (try TLSSession(context, as: .client), try TLSSession(context, as: .server))
+            let client = try TLSSession(context, as: .client)
+            let server = try TLSSession(context, as: .server)
             _ = server.take { $0.activate() }
-            var (sender, receiver) = (client, server)
+            var sender = client
+            var receiver = server
             var output = client.take { $0.activate() }
             while let bytes = output.ciphertext {
                 sender.noteWritten()

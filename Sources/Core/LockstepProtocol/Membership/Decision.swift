@@ -26,7 +26,9 @@ package struct Decision: Hashable, Sendable {
         package let skipsNext: Bool
 
         package init(shard: Int, position: UInt64, skipsNext: Bool = false) {
-            (self.shard, self.position, self.skipsNext) = (shard, position, skipsNext)
+            self.shard = shard
+            self.position = position
+            self.skipsNext = skipsNext
         }
 
         fileprivate init(word: UInt64) {
@@ -95,7 +97,9 @@ struct ShardWord {
             (0..<Self.shardMax).contains(shard) && position <= Counter.countMax && mark < 4,
             "a shard's number must be below ShardWord.shardMax, and a position one that can be counted"
         )
-        (self.shard, self.position, self.mark) = (shard, position, mark)
+        self.shard = shard
+        self.position = position
+        self.mark = mark
     }
 
     init(word: UInt64) {
@@ -122,7 +126,8 @@ extension MemberRecord {
     init?(from words: inout ArraySlice<UInt64>) {
         guard words.count >= 3 else { return nil }
         let head = Array(words.prefix(3))
-        let (place, votes) = (head[0] & ~Self.voteless, head[0] & Self.voteless == 0)
+        let place = head[0] & ~Self.voteless
+        let votes = head[0] & Self.voteless == 0
         words = words.dropFirst(3)
         guard place < UInt64(Peer.countMax), head[1] != 0, head[2] <= UInt64(Self.infoMax) else { return nil }
         let count = Int(head[2])

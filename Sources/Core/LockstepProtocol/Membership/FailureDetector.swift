@@ -40,7 +40,9 @@ struct FailureDetector {
         self.me = me
         self.settings = settings
         self.rules = rules
-        (awake, lastStep, nextBeat) = (now, now, now)
+        awake = now
+        lastStep = now
+        nextBeat = now
     }
 
     // MARK: - Events
@@ -74,7 +76,8 @@ struct FailureDetector {
         guard settings.grace > 0, var state = peers[peer.index], state.incarnation == incarnation, state.isNew else {
             return
         }
-        (state.isNew, state.heardAt) = (false, awake)
+        state.isNew = false
+        state.heardAt = awake
         peers[peer.index] = state
     }
 
@@ -121,9 +124,14 @@ struct FailureDetector {
         guard var state = peers[peer.index] else { return }
         if rules.contains(.hearing) {
             let echo = Int64(clamping: state.row.echo(of: me).beat)
-            if echo > state.heardAt, echo <= awake { (state.heardAt, state.isNew) = (echo, false) }
+            if echo > state.heardAt, echo <= awake {
+                state.heardAt = echo
+                state.isNew = false
+            }
         } else if state.row.heartbeat > state.lastHeartbeat {
-            (state.lastHeartbeat, state.heardAt, state.isNew) = (state.row.heartbeat, awake, false)
+            state.lastHeartbeat = state.row.heartbeat
+            state.heardAt = awake
+            state.isNew = false
         }
         peers[peer.index] = state
     }

@@ -101,9 +101,15 @@ struct Echo {
     let beat: UInt64
     let isGrant: Bool
 
-    init(_ beat: UInt64, isGrant: Bool) { (self.beat, self.isGrant) = (beat, isGrant) }
+    init(_ beat: UInt64, isGrant: Bool) {
+        self.beat = beat
+        self.isGrant = isGrant
+    }
 
-    init(word: UInt64) { (beat, isGrant) = (word >> 1, word & 1 == 1) }
+    init(word: UInt64) {
+        beat = word >> 1
+        isGrant = word & 1 == 1
+    }
 
     var word: UInt64 { beat << 1 | (isGrant ? 1 : 0) }
 }

@@ -81,7 +81,8 @@ extension MembershipMachine {
 
     /// Accepts the proposal of a ballot's owner, unless a higher ballot was promised.
     mutating func accept() -> Bool {
-        let (promised, accepted) = (ownSlot.promised, ownSlot.accepted)
+        let promised = ownSlot.promised
+        let accepted = ownSlot.accepted
         for (rank, member) in view.members.enumerated() where rank != self.rank {
             guard let slot = slot(of: member), slot.accepted > accepted, view.owner(of: slot.accepted) == rank else {
                 continue

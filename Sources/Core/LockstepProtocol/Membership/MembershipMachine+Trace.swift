@@ -25,7 +25,8 @@ extension MembershipMachine {
     private mutating func observeAccusations(of accuser: MemberRecord) {
         // A row that has not reached this view yet describes the previous one.
         guard let row = row(of: accuser), row.slot(view.number).tagged == view.number else { return }
-        let (suspects, dead) = (row.suspects, row.dead)
+        let suspects = row.suspects
+        let dead = row.dead
         for accused in view.members where suspects.contains(accused.peer) {
             let isDeath = dead.contains(accused.peer)
             change.note(.init(accuser: accuser, accused: accused, isDeath: isDeath))

@@ -27,8 +27,13 @@ extension MembershipMachine {
         firstHolders = decision.holders
         let installation = Installation(view: next, previous: previous, decision: decision, isJoining: isJoining)
         noteDecided(installation)
-        (view, role, phase, ballots, hasFormed) = (next, .member, .installing, Ballots(), false)
-        (isChangeWanted, awaitedHolders) = (false, PeerSet())
+        view = next
+        role = .member
+        phase = .installing
+        ballots = Ballots()
+        hasFormed = false
+        isChangeWanted = false
+        awaitedHolders = PeerSet()
         hasLostData = rules.contains(.channel) && next.members.contains { $0 != me && !detector.isConnected($0) }
         own.write(Complaints())
         own.begin(next.number)

@@ -122,7 +122,9 @@ struct OwnMembershipRow {
         region.storeReleasing(Counter.pack(count, ViewTag(view: view)), at: slot[keyPath: field])
         switch field {
         case \.accepted: acceptances.append(slot.acceptance)
-        case \.promised: (vouched, acceptances) = (vouched + acceptances, [])
+        case \.promised:
+            vouched = vouched + acceptances
+            acceptances = []
         default: break
         }
         push(head: slot.head)
@@ -139,7 +141,8 @@ struct OwnMembershipRow {
     mutating func write(proposal words: [UInt64], _ ballot: UInt64, of view: UInt64, besideTheLast: Bool) {
         let slot = reader.slot(view)
         let last = CheckedBlock.Key(view: view, number: slot.accepted)
-        let (first, second) = (slot.layout.proposals[0], slot.layout.proposals[1])
+        let first = slot.layout.proposals[0]
+        let second = slot.layout.proposals[1]
         let isFree = !besideTheLast || first.read(key: last, from: region.mirror) == nil
         let key = CheckedBlock.Key(view: view, number: ballot)
         blocks.append((isFree ? first : second).write(words, key: key, to: region))
@@ -158,7 +161,11 @@ struct OwnMembershipRow {
         defer { heads = [] }
         // Nearly always, only a heartbeat has changed.
         if blocks.isEmpty, acceptances.isEmpty, vouched.isEmpty { return heads }
-        defer { (blocks, acceptances, vouched) = ([], [], []) }
+        defer {
+            blocks = []
+            acceptances = []
+            vouched = []
+        }
         return blocks + (publishesAhead ? vouched : []) + heads
     }
 
@@ -172,7 +179,8 @@ struct OwnMembershipRow {
 
     private func hasPromisedMore(in slot: MembershipSlotLayout) -> Bool {
         let tagged = region.load(slot.view)
-        let (accepted, promised) = (reader.slot(tagged).accepted, reader.slot(tagged).promised)
+        let accepted = reader.slot(tagged).accepted
+        let promised = reader.slot(tagged).promised
         return publishesAhead && accepted > 0 && promised > accepted
     }
 }

@@ -21,7 +21,10 @@ package struct ReceivedAtWedge: Hashable, Sendable {
     }
 
     package init(shard: Int, members: PeerSet, position: UInt64, canary: Canary = .none) {
-        (self.shard, self.members, self.position, self.canary) = (shard, members, position, canary)
+        self.shard = shard
+        self.members = members
+        self.position = position
+        self.canary = canary
     }
 }
 
@@ -35,7 +38,9 @@ package struct StateHolders: Hashable, Sendable {
     package let possible: PeerSet
 
     package init(group: Int, known: PeerSet, possible: PeerSet) {
-        (self.group, self.known, self.possible) = (group, known, possible)
+        self.group = group
+        self.known = known
+        self.possible = possible
     }
 }
 
@@ -48,7 +53,8 @@ package struct WedgeReport: Hashable, Sendable {
     package var lacksGroups = false
 
     package init(receivedAtWedge: [ReceivedAtWedge], holders: [StateHolders] = []) {
-        (self.receivedAtWedge, self.holders) = (receivedAtWedge, holders)
+        self.receivedAtWedge = receivedAtWedge
+        self.holders = holders
     }
 
     // MARK: - Words
@@ -84,7 +90,8 @@ package struct WedgeReport: Hashable, Sendable {
 
     /// Decodes the words; nil if they are malformed.
     init?(words: [UInt64]) {
-        (receivedAtWedge, holders) = ([], [])
+        receivedAtWedge = []
+        holders = []
         var rest = words[...]
         guard let count = rest.popFirst(), count <= UInt64(words.count) else { return nil }
         for _ in 0..<count {

@@ -72,7 +72,8 @@ struct BareRing {
     private func read(_ part: UInt64) -> Tally {
         var tally = Tally()
         let writer = words.fabric.mirror(of: Peer(0))
-        let (writtenWord, endedWord) = (words.memory.offset(of: .written), words.memory.offset(of: .ended))
+        let writtenWord = words.memory.offset(of: .written)
+        let endedWord = words.memory.offset(of: .ended)
         let toWriter = PeerSet([Peer(0)])
         let first = words.get(.consumed, of: words.memory.rank)
         var consumed = first

@@ -20,7 +20,9 @@ struct Bench {
 
     /// Hosts the groups.
     init(_ node: Node, _ memory: BenchmarkMemory, _ setup: MulticastSetup) async throws {
-        (self.node, self.memory, self.setup) = (node, memory, setup)
+        self.node = node
+        self.memory = memory
+        self.setup = setup
         meeting = Meeting(node, memory)
         let (stream, ended) = AsyncStream.makeStream(of: Void.self)
         ends = stream.makeAsyncIterator()
@@ -64,7 +66,9 @@ struct Bench {
     // MARK: - Limits
 
     private mutating func measureRing(_ length: Int64, _ figures: inout RoundFigures) async throws {
-        let (part, memory, setup) = (try await meeting.meet(), memory, setup)
+        let part = try await meeting.meet()
+        let memory = memory
+        let setup = setup
         let result = try await node.runOnPoller(with: memory) { words, view in
             switch setup.fabric {
             case .sharedMemory:
@@ -80,7 +84,9 @@ struct Bench {
     }
 
     private mutating func measureWake(_ length: Int64) async throws {
-        let (part, memory, histogram) = (try await meeting.meet(), memory, wake)
+        let part = try await meeting.meet()
+        let memory = memory
+        let histogram = wake
         wake = try await node.runOnPoller(with: memory) { words, _ in
             words.startTogether(part)
             return BareWake(words).run(part: part, nanoseconds: length, into: histogram)
@@ -89,7 +95,8 @@ struct Bench {
 
     /// Returns a histogram with the times of plain requests and answers added, at the first member.
     mutating func measureRoundTrip(_ length: Int64, into histogram: LatencyHistogram) async throws -> LatencyHistogram {
-        let (part, size) = (try await meeting.meet(), setup.size)
+        let part = try await meeting.meet()
+        let size = setup.size
         return try await node.runOnPoller(with: memory) { words, view in
             try PlainRoundTrip(words: words, messageSize: size, host: view.members[0].address?.host)
                 .run(part: part, nanoseconds: length, into: histogram)
@@ -164,7 +171,8 @@ struct Bench {
 
     /// Begins a part of any kind together with the others.
     mutating func startPart() async throws -> Moment {
-        let (part, memory) = (try await meeting.meet(), memory)
+        let part = try await meeting.meet()
+        let memory = memory
         return try await node.runOnPoller(with: memory) { words, _ in
             words.startTogether(part)
             return Moment.now

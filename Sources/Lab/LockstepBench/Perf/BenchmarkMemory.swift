@@ -27,7 +27,8 @@ struct BenchmarkMemory: Sendable {
     /// Allocates the words and, on the first member only, the ring if there is one.
     init(_ node: Node, ringBytes: Int = 0) async throws {
         let view = try await node.runOnPoller { _, view in view }
-        (rank, count) = (view.rank, view.members.count)
+        rank = view.rank
+        count = view.members.count
         incarnations = Set(view.members.map(\.incarnation))
         base = try node.allocate(Word.allCases.count * Word.stride)
         guard rank == 0, count > 1, ringBytes > 0 else { return }
@@ -71,7 +72,8 @@ struct BenchmarkWords {
     let others: PeerSet
 
     init(_ fabric: any Fabric, _ memory: BenchmarkMemory) {
-        (self.fabric, self.memory) = (fabric, memory)
+        self.fabric = fabric
+        self.memory = memory
         others = PeerSet((0..<memory.count).filter { $0 != memory.rank }.map { Peer($0) })
     }
 

@@ -20,7 +20,8 @@ struct CallsBench {
 
     /// Hosts the groups.
     init(_ node: Node, _ memory: BenchmarkMemory, _ setup: CallsSetup) async throws {
-        (self.setup, rank) = (setup, memory.rank)
+        self.setup = setup
+        rank = memory.rank
         sequence = UInt64(memory.rank) << 48
         raw = try await Bench(node, memory, setup.raw)
         var options = GroupOptions()
@@ -41,7 +42,8 @@ struct CallsBench {
         let messages = try await raw.run(round: round, slices.withoutLimits)
         var figures = RoundFigures()
         figures.round = messages.round
-        (figures.ring, figures.ringNanoseconds) = (messages.received, messages.nanoseconds)
+        figures.ring = messages.received
+        figures.ringNanoseconds = messages.nanoseconds
         try await measureCalls(slices.multicast, &figures)
         let before = (latency, roundTrip, latencyWrites)
         try await measureLatency(slices.latency)
@@ -136,7 +138,8 @@ extension MulticastPlan.Slices {
     /// The slices without the parts that measure the limits of the machine.
     fileprivate var withoutLimits: Self {
         var slices = self
-        (slices.bareRing, slices.bareWake) = (0, 0)
+        slices.bareRing = 0
+        slices.bareWake = 0
         return slices
     }
 }

@@ -12,7 +12,9 @@ struct CountingReceiver: RawReceiver {
 
     /// Messages of another size than `messageSize` are marks; `ended` is told when all that are expected have come.
     init(messageSize: Int, marks: Int = 0, ended: AsyncStream<Void>.Continuation) {
-        (self.messageSize, self.ended, marksMissing) = (messageSize, ended, marks)
+        self.messageSize = messageSize
+        self.ended = ended
+        marksMissing = marks
     }
 
     /// Begins a new count.

@@ -24,7 +24,8 @@ struct IdleMember: AsyncParsableCommand {
         try await Task.sleep(for: .milliseconds(200))
         let start = Moment.now
         try await Task.sleep(for: .seconds(seconds))
-        let (end, memory) = (Moment.now, ProcessMemory.now)
+        let end = Moment.now
+        let memory = ProcessMemory.now
         _ = group
         let figures = IdleFigures(
             nanoseconds: UInt64(end.nanoseconds - start.nanoseconds),

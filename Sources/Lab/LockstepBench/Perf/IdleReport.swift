@@ -8,7 +8,9 @@ struct IdleReport: PrintableReport {
     private let members: [IdleFigures]
 
     init(groups: Int, seconds: Double, _ members: [IdleFigures]) {
-        (self.groups, self.seconds, self.members) = (groups, seconds, members)
+        self.groups = groups
+        self.seconds = seconds
+        self.members = members
     }
 
     /// The highest processor usage of any node, in percent.

@@ -7,7 +7,10 @@ struct Meeting {
     /// The number of parts begun so far, the same on all members.
     private var part: UInt64 = 0
 
-    init(_ node: Node, _ memory: BenchmarkMemory) { (self.node, self.memory) = (node, memory) }
+    init(_ node: Node, _ memory: BenchmarkMemory) {
+        self.node = node
+        self.memory = memory
+    }
 
     /// Waits until all members are done with the previous part, and returns the number of the next. The poller keeps
     /// running meanwhile, because other members may need it.

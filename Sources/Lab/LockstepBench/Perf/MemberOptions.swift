@@ -34,7 +34,8 @@ struct MemberOptions: ParsableArguments {
         var logger = Logger(label: name) { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = logLevel
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: expecting ?? self.expecting)
-        (configuration.joinTimeout, configuration.rejoin) = (PerfLimits.join, .never)
+        configuration.joinTimeout = PerfLimits.join
+        configuration.rejoin = .never
         configuration.dataDirectory = dataDirectory
         configuration.regionBytes = regionBytes
         configuration.pollers = .count(pollers)

@@ -54,7 +54,8 @@ struct MonitoringCost: PrintableReport {
         for counter in counters { _ = try await counter.add(1, 2, 3) }
         var costs: [Scrape] = []
         for (path, busyGroups) in [("/metrics", groups / 10), ("/metrics", groups), ("/status.json", groups / 10)] {
-            var (bytes, nanoseconds) = (try await node.scrape(path).bytes, Int64(0))
+            var bytes = try await node.scrape(path).bytes
+            var nanoseconds = Int64(0)
             for _ in 0..<scrapes {
                 for counter in counters.prefix(busyGroups) { _ = try await counter.add(1, 2, 3) }
                 try await Task.sleep(for: .seconds(1))

@@ -134,7 +134,9 @@ struct RoundCheck {
     private let subjects: Subjects
 
     init(_ members: [RoundFigures], names: [String], _ subjects: Subjects) {
-        (self.members, self.names, self.subjects) = (members, names, subjects)
+        self.members = members
+        self.names = names
+        self.subjects = subjects
     }
 
     /// Throws an error that names the first member whose figures differ.

@@ -121,7 +121,10 @@ struct PerfFindings {
     let names: [String]
     let messages: [[PerfMessage]]
 
-    init(names: [String], _ messages: [[PerfMessage]]) { (self.names, self.messages) = (names, messages) }
+    init(names: [String], _ messages: [[PerfMessage]]) {
+        self.names = names
+        self.messages = messages
+    }
 
     /// Creates the findings of members that a parent has started.
     init(_ messages: [[PerfMessage]]) { self.init(names: PerfCluster.names(count: messages.count), messages) }

@@ -5,9 +5,11 @@ extension RoundFigures {
         round = fields.take("round")
         sent = Tally(messages: fields.take("sent"), sum: fields.take("sent-sum"))
         received = Tally(messages: fields.take("received"), sum: fields.take("received-sum"))
-        (nanoseconds, processorNanoseconds) = (fields.take("ns"), fields.take("processor-ns"))
+        nanoseconds = fields.take("ns")
+        processorNanoseconds = fields.take("processor-ns")
         ring = Tally(messages: fields.take("ring"), sum: fields.take("ring-sum"))
-        (ringNanoseconds, state) = (fields.take("ring-ns"), fields.take("state"))
+        ringNanoseconds = fields.take("ring-ns")
+        state = fields.take("state")
         writes = WriteFigures(&fields)
     }
 
@@ -39,7 +41,8 @@ extension LimitFigures {
 
 extension WriteFigures {
     init(_ fields: inout MessageFields) {
-        (requests, doorbells) = (fields.take("writes"), fields.take("doorbells"))
+        requests = fields.take("writes")
+        doorbells = fields.take("doorbells")
         completions = fields.take("completions")
     }
 
@@ -51,8 +54,10 @@ extension WriteFigures {
 extension Percentiles {
     init(_ fields: inout MessageFields, _ name: String) {
         count = fields.take("\(name)-count")
-        (p50, p99) = (fields.take("\(name)-p50"), fields.take("\(name)-p99"))
-        (p999, max) = (fields.take("\(name)-p999"), fields.take("\(name)-max"))
+        p50 = fields.take("\(name)-p50")
+        p99 = fields.take("\(name)-p99")
+        p999 = fields.take("\(name)-p999")
+        max = fields.take("\(name)-max")
     }
 
     func fields(_ name: String) -> [(String, UInt64)] {
@@ -65,8 +70,10 @@ extension Percentiles {
 
 extension IdleFigures {
     init(_ fields: inout MessageFields) {
-        (nanoseconds, processorNanoseconds) = (fields.take("ns"), fields.take("processor-ns"))
-        (residentBytes, ownBytes) = (fields.take("resident"), fields.take("own"))
+        nanoseconds = fields.take("ns")
+        processorNanoseconds = fields.take("processor-ns")
+        residentBytes = fields.take("resident")
+        ownBytes = fields.take("own")
     }
 
     var fields: [(String, UInt64)] {

@@ -129,7 +129,9 @@ struct Percentiles: Equatable {
 extension Percentiles {
     init(_ histogram: LatencyHistogram) {
         count = histogram.count
-        (p50, p99, p999) = (histogram.percentile(0.5), histogram.percentile(0.99), histogram.percentile(0.999))
+        p50 = histogram.percentile(0.5)
+        p99 = histogram.percentile(0.99)
+        p999 = histogram.percentile(0.999)
         max = histogram.max
     }
 }

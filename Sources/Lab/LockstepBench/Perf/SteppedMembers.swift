@@ -37,7 +37,9 @@ final class SteppedMembers {
     )
         throws
     {
-        (self.command, self.arguments, self.patience) = (command, arguments, patience)
+        self.command = command
+        self.arguments = arguments
+        self.patience = patience
         self.network = network
         names = PerfCluster.names(count: count)
         folder = try TemporaryFolder(in: directory)

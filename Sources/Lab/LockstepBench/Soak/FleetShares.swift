@@ -226,7 +226,8 @@ final class FleetShares: FleetActivity {
         }.version
         let choice = Int.random(in: 1...4)
         guard choice > 1 else { return }
-        let (value, replaces) = (client.unique(), choice > 2)
+        let value = client.unique()
+        let replaces = choice > 2
         let call = FleetCall(
             part: part, action: replaces ? .replace : .put, name: name, argument: key, value: value,
             version: replaces ? version : 0)

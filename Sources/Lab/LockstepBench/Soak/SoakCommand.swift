@@ -136,7 +136,8 @@ package struct SoakCommand: ParsableCommand {
         var setup = HostSoakReport.Setup(hosts: hosts)
         if !only.isEmpty { setup.kinds = only }
         if let failureTimeout { setup.failureTimeout = failureTimeout }
-        let (report, progress) = (HostSoakReport(setup, seed: first), ProgressLine())
+        let report = HostSoakReport(setup, seed: first)
+        let progress = ProgressLine()
         defer { progress.clear() }
         func isOver() -> Bool { faults.map { report.faults.count >= $0 } ?? (report.seconds >= 60 * minutes) }
         repeat {
@@ -162,7 +163,8 @@ package struct SoakCommand: ParsableCommand {
     }
 
     private func soakDurable(from first: UInt64) throws -> DurableSoakReport {
-        let (report, progress) = (DurableSoakReport(seed: first), ProgressLine())
+        let report = DurableSoakReport(seed: first)
+        let progress = ProgressLine()
         defer { progress.clear() }
         func isOver() -> Bool { restarts.map { report.restarts >= $0 } ?? (report.seconds >= 60 * minutes) }
         var seed = first
@@ -183,7 +185,8 @@ package struct SoakCommand: ParsableCommand {
         var report = SoakReport(members: members, seed: first, options: options)
         let progress = ProgressLine()
         defer { progress.clear() }
-        let (start, end) = (ContinuousClock.now, ContinuousClock.now + .seconds(60 * minutes))
+        let start = ContinuousClock.now
+        let end = ContinuousClock.now + .seconds(60 * minutes)
         repeat {
             let run = try SoakRun(
                 seed: first &+ report.clusters, members: members, pollers: pollers, sharesMore: coordination,

@@ -23,7 +23,9 @@ struct SoakReport {
     private var story: [String] = []
 
     init(members: Int, seed: UInt64, options: String = "") {
-        (self.members, self.seed, self.options) = (members, seed, options)
+        self.members = members
+        self.seed = seed
+        self.options = options
     }
 
     /// Adds a cluster that came to its end.
@@ -40,7 +42,8 @@ struct SoakReport {
     mutating func add(_ counts: SoakCounts, story: [String], violation: String?) {
         clusters += 1
         self.counts = self.counts + counts
-        (self.violation, self.story) = (violation, story)
+        self.violation = violation
+        self.story = story
     }
 
     // MARK: - Output

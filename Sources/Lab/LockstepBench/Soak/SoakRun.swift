@@ -16,7 +16,8 @@ final class SoakRun {
     private static let clients = 2
 
     init(seed: UInt64, members: Int, pollers: Int, sharesMore: Bool, isOverTCP: Bool, usesCanary: Bool) throws {
-        (self.members, self.isOverTCP) = (members, isOverTCP)
+        self.members = members
+        self.isOverTCP = isOverTCP
         random = SeededRandom(seed: seed)
         // On a busy host, live members may be suspected.
         fleet = try Fleet(
@@ -41,7 +42,8 @@ final class SoakRun {
     }
 
     private func play(_ wave: SoakWave) throws {
-        let (names, start) = (fleet.namesByRank, ContinuousClock.now)
+        let names = fleet.namesByRank
+        let start = ContinuousClock.now
         var stopped: [Int: ChildProcess] = [:]
         tell("With \(names.joined(separator: ", ")):")
         for step in wave.steps {

@@ -34,7 +34,9 @@ struct SoakWave: Equatable {
     ///   members count for the majority, since the others cannot know that they are dead.
     init(members: Int, wanted: Int, isOverTCP: Bool = false, using random: inout SeededRandom) {
         var victims = random.shuffled(Array(0..<members))
-        var (killed, away, joining) = (0, 0, 0)
+        var killed = 0
+        var away = 0
+        var joining = 0
         var steps: [Step] = []
         for _ in 0..<random.pick(1...Self.eventsMax) {
             let living = members - killed
@@ -67,7 +69,8 @@ struct SoakWave: Equatable {
     private static func loss(
         of rank: Int, mustDie: Bool, mayBeCutOff: Bool, using random: inout SeededRandom
     ) -> [Step] {
-        let (start, kind) = (random.pick(spread), mustDie ? 1 : random.pick(1...(mayBeCutOff ? 14 : 10)))
+        let start = random.pick(spread)
+        let kind = mustDie ? 1 : random.pick(1...(mayBeCutOff ? 14 : 10))
         switch kind {
         case ...4: return [Step(start: start, event: .kill(rank))]
         case 5: return [Step(start: start, event: .leave(rank))]

@@ -46,6 +46,9 @@ package struct JournalAnswer: Equatable {
     package let ended: UInt64
 
     package init(update: UInt64?, position: UInt64, began: UInt64, ended: UInt64) {
-        (self.update, self.position, self.began, self.ended) = (update, position, began, ended)
+        self.update = update
+        self.position = position
+        self.began = began
+        self.ended = ended
     }
 }

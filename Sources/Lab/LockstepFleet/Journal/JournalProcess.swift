@@ -35,12 +35,16 @@ package struct JournalProcess: Sendable {
         node.joinTimeout = .seconds(120)
         guard let address = try arguments.addresses("listen").first else {
             var client = ClientConfiguration(cluster: node.cluster)
-            (client.name, client.seeds, client.security) = (node.name, node.seeds, .plaintext)
+            client.name = node.name
+            client.seeds = node.seeds
+            client.security = .plaintext
             client.connectTimeout = node.joinTimeout
             role = .client(client)
             return
         }
-        (node.fabric, node.listen, node.rejoin) = (.tcp(.plaintext), address, .automatically)
+        node.fabric = .tcp(.plaintext)
+        node.listen = address
+        node.rejoin = .automatically
         node.dataDirectory = try arguments.text("data")
         node.failureTimeout = .milliseconds(try arguments.number("timeout", as: Int.self))
         role = .member(node)
@@ -78,7 +82,8 @@ package struct JournalProcess: Sendable {
     private func call(_ journal: Journal.Handle) async throws {
         var lastError: LockstepError.Code?
         for count in UInt64(1)... {
-            let (next, began) = (ContinuousClock.now + Self.pace, UInt64(lockstep_monotonic_ns()))
+            let next = ContinuousClock.now + Self.pace
+            let began = UInt64(lockstep_monotonic_ns())
             let update = count % Self.callsPerQuery == 0 ? nil : number << 32 | count
             do {
                 let position =

@@ -37,7 +37,9 @@ package final class ByzantineSimulation {
         var reported: UInt64 = 0
 
         init(_ seat: Seat, _ rules: Constitution) throws {
-            (agreement, self.seat, validator) = (try Agreement(OrderHash()), seat, Validator(rules))
+            agreement = try Agreement(OrderHash())
+            self.seat = seat
+            validator = Validator(rules)
         }
     }
 
@@ -77,13 +79,19 @@ package final class ByzantineSimulation {
             clients: Set((0...Self.accomplice).map { PublicKey(bytes: [100 + UInt8($0)]) }))
         var rules = Constitution(committee)
         rules.verify = { signature, text, key in signature == Self.signature(of: text, by: key) }
-        (rules.flaw, rules.patience) = (flaw, random.pick([4, 8]))
-        (rules.checkpointInterval, rules.window) = (UInt64(random.pick([1, 1, 3, 64])), UInt64(random.pick([1, 4])))
+        rules.flaw = flaw
+        rules.patience = random.pick([4, 8])
+        rules.checkpointInterval = UInt64(random.pick([1, 1, 3, 64]))
+        rules.window = UInt64(random.pick([1, 4]))
         let liars = Array(random.shuffled(Array(0..<partyCount)).prefix(flaw == .oneLiar ? 2 : committee.tolerance))
         liar = Liar(
             seats: liars.map { Self.seat($0, rules) }, places: liars, among: partyCount, rules, seed: random.next())
-        (self.random, self.rules, self.flaw, self.isTraced) = (random, rules, flaw, isTraced)
-        (deaf, clientValidator) = (Array(repeating: 0, count: partyCount), Validator(rules))
+        self.random = random
+        self.rules = rules
+        self.flaw = flaw
+        self.isTraced = isTraced
+        deaf = Array(repeating: 0, count: partyCount)
+        clientValidator = Validator(rules)
         for place in 0..<partyCount where !liars.contains(place) {
             parties[place] = try? Honest(Self.seat(place, rules), rules)
         }
@@ -123,7 +131,8 @@ package final class ByzantineSimulation {
     private func settle(_ honest: [Int]) {
         note("the network is timely")
         let isLying = random.oneIn(2)
-        (deaf, secret) = (deaf.map { _ in 0 }, nil)
+        deaf = deaf.map { _ in 0 }
+        secret = nil
         liar.isSilent = !isLying
         for client in tallies.indices { submit(by: client, to: honest) }
         for round in 0..<20_000 where violation == nil {
@@ -184,7 +193,8 @@ package final class ByzantineSimulation {
             return fail(.nothingLost, "The state of party \(place) cannot be loaded.")
         }
         note("party \(place) restarts")
-        (party.agreement, party.seat) = (loaded, Self.seat(place, rules))
+        party.agreement = loaded
+        party.seat = Self.seat(place, rules)
         var rules = rules
         if flaw == nil, random.oneIn(2) { rules.clients.remove([100 + UInt8(Self.accomplice)]) }
         party.validator = Validator(rules)

@@ -27,9 +27,11 @@ struct Liar {
     private var ownRequests: UInt64 = 0
 
     init(seats: [Seat], places: [Int], among partyCount: Int, _ rules: Constitution, seed: UInt64) {
-        (self.seats, self.places, self.partyCount, self.rules, random) = (
-            seats, places, partyCount, rules, SeededRandom(seed: seed)
-        )
+        self.seats = seats
+        self.places = places
+        self.partyCount = partyCount
+        self.rules = rules
+        random = SeededRandom(seed: seed)
         lurks = seed.isMultiple(of: 3)
         reticence = random.pick([1, 2, 5, 1000, 1000])
     }

@@ -71,7 +71,11 @@ final class CallBook: @unchecked Sendable {
     func noteRestart() { noteSeen(known.keys.max() ?? 0) }
 
     /// Forgets all answers, because a second history begins from an old copy of a directory.
-    func forgetAnswers() { (known, positions, latest) = ([:], [:], 0) }
+    func forgetAnswers() {
+        known = [:]
+        positions = [:]
+        latest = 0
+    }
 
     private func learn(_ call: UInt64, at position: Int, from name: String) throws(Violation) {
         if let other = known[position], other != call {
@@ -82,7 +86,8 @@ final class CallBook: @unchecked Sendable {
             throw Violation(.exactlyOnce, "Call \(call) ran at position \(other), and for \(name) at \(position).")
         }
         if refused.contains(call) { throw ran(call, position, name) }
-        (known[position], positions[call]) = (call, position)
+        known[position] = call
+        positions[call] = position
     }
 
     private func ran(_ call: UInt64, _ position: Int, _ name: String) -> Violation {

@@ -78,7 +78,8 @@ final class CallProgram: Program, @unchecked Sendable {
         _ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallBook)],
         options: GroupOptions = GroupOptions()
     ) {
-        (self.engine, self.options) = (engine, options)
+        self.engine = engine
+        self.options = options
         callers = groups.map { Caller(group: $0, placement: $1, book: $2) }
     }
 
@@ -135,7 +136,10 @@ final class CallProgram: Program, @unchecked Sendable {
 
     func dissolve() {
         openCalls = [:]
-        for place in callers.indices { (callers[place].handle, callers[place].wanted) = (nil, []) }
+        for place in callers.indices {
+            callers[place].handle = nil
+            callers[place].wanted = []
+        }
     }
 
     func checkDeadlines() throws(Violation) {
@@ -173,7 +177,8 @@ final class CallProgram: Program, @unchecked Sendable {
         let consistency = process.world.rules.contains(.query) ? consistency : .local
         let place = process.world.random.oneIn(3) ? process.world.random.pick(0...6) : nil
         want(group) { [self] handle, book in
-            let (handle, members) = (handle.reading(consistency), handle.group.members)
+            let members = handle.group.members
+            let handle = handle.reading(consistency)
             try await ask(book, isLocal: isLocal) {
                 guard let place, !isLocal, !members.isEmpty else { return try await handle.all() }
                 return try await handle.on(members[place % members.count]).all()

@@ -24,7 +24,9 @@ distributed actor Chronicle {
         run: @escaping @Sendable (_ call: UInt64, _ isBad: Bool) -> Void
     ) {
         let pages = hasPages ? Self.firstPages : [:]
-        (self.run, self.pages, pagesDigest) = (run, pages, pages.digest)
+        self.run = run
+        pagesDigest = pages.digest
+        self.pages = pages
         self.drift = drift
         self.actorSystem = actorSystem
     }
@@ -34,7 +36,10 @@ distributed actor Chronicle {
         run(call, false)
         calls.append(call)
         let isIntact = pagesDigest == pages.digest
-        if !pages.isEmpty { (pages[call % 90], pages[70 + call * 7 % 20]) = ("\(call)", nil) }
+        if !pages.isEmpty {
+            pages[call % 90] = "\(call)"
+            pages[70 + call * 7 % 20] = nil
+        }
         if let page = drift(pages[Self.driftingPage]) { pages[Self.driftingPage] = page }
         pagesDigest = isIntact ? pages.digest : nil
         return calls.count
@@ -76,7 +81,10 @@ struct NovelCall: Codable {
     /// The build of the simulated process that runs: 0 for the old one.
     static var build: UInt64 { (SimulatedProcess.current?.seed ?? 1) % 2 }
 
-    init(_ number: UInt64) { (self.number, padding) = (number, number % 3 == 0 ? Chronicle.padding(of: number) : []) }
+    init(_ number: UInt64) {
+        padding = number % 3 == 0 ? Chronicle.padding(of: number) : []
+        self.number = number
+    }
 
     init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)

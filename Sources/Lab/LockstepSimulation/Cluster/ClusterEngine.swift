@@ -28,7 +28,10 @@ final class ClusterEngine: @unchecked Sendable {
     /// The usual time limit of a call, by the clock of the simulation.
     static let callTimeout: Int64 = 20_000
 
-    init(_ process: ClusterProcess, _ member: SimulatedMember) { (self.process, self.member) = (process, member) }
+    init(_ process: ClusterProcess, _ member: SimulatedMember) {
+        self.process = process
+        self.member = member
+    }
 
     /// Makes a node that has not begun.
     static func makeMember(_ record: MemberRecord, in world: ClusterWorld) -> SimulatedMember {
@@ -249,7 +252,8 @@ final class ClusterEngine: @unchecked Sendable {
 
     /// Stops the process in the middle of a turn, and runs the other nodes meanwhile.
     private func stop(for duration: Int64) {
-        let (world, clock) = (process.world, process.world.clock)
+        let world = process.world
+        let clock = process.world.clock
         interruption = nil
         guard !hasEnded else { return }
         let end = min(clock.now + duration, world.scenario.healTime)

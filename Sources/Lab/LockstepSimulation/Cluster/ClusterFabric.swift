@@ -56,5 +56,8 @@ final class ClusterFabric: Fabric {
     }
 
     /// Ends the poller's sleep.
-    func wake() { (isParked, deadline) = (false, nil) }
+    func wake() {
+        isParked = false
+        deadline = nil
+    }
 }

@@ -74,7 +74,8 @@ final class ClusterChannel {
     }
 
     private func send(_ message: SimulatedMember.Message, _ direction: Int) {
-        let (sender, receiver) = (ends[direction], ends[1 - direction])
+        let sender = ends[direction]
+        let receiver = ends[1 - direction]
         if world.impairment?.dropsMessage(ofBytes: message.size, from: sender.index) == true { return }
         let usual = world.random.pick(10...(world.random.oneIn(20) ? world.scenario.lateMessageDelay : 200))
         let delay = Int64(usual) + lossDelay(ofBytes: message.size)
@@ -93,12 +94,14 @@ final class ClusterChannel {
     }
 
     private func isCut(_ direction: Int) -> Bool {
-        let (from, to) = (ends[direction], ends[1 - direction])
+        let from = ends[direction]
+        let to = ends[1 - direction]
         return world.isCut(from: from.index, to: to.index) || !to.isAlive
     }
 
     private func send(_ snapshot: Snapshot, _ direction: Int) {
-        let (sender, receiver) = (ends[direction], ends[1 - direction])
+        let sender = ends[direction]
+        let receiver = ends[1 - direction]
         guard !world.scenario.isCoherent else { return receiver.arrive(snapshot, from: sender) }
         let delays = world.delays
         let now = world.clock.now

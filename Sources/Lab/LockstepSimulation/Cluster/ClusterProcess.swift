@@ -112,7 +112,10 @@ final class ClusterProcess {
     }
 
     /// Breaks reference cycles.
-    func dissolve() { (inbox, dataChannels) = ([], [:]) }
+    func dissolve() {
+        inbox = []
+        dataChannels = [:]
+    }
 
     func noteBroken(_ other: ClusterProcess) { if isAlive { tell(.broken(other)) } }
 
@@ -145,7 +148,9 @@ final class ClusterProcess {
 
     func beginFailure() {
         guard let failure = failureInChange else { return }
-        (pushesLeft, cutOff, failureInChange) = (failure.pushes + 1, failure.cutOff, nil)
+        pushesLeft = failure.pushes + 1
+        cutOff = failure.cutOff
+        failureInChange = nil
         // Half of the deaths during a view change are reported, so that peers read the dead member's row.
         if failure.cutOff == nil, failure.pushes % 2 == 0 { diesKnown = true }
     }
@@ -165,7 +170,12 @@ final class ClusterProcess {
     }
 
     /// Ends all faults.
-    func heal() { (pushesLeft, pausedUntil, starvedUntil, failureInChange) = (nil, 0, 0, nil) }
+    func heal() {
+        pushesLeft = nil
+        pausedUntil = 0
+        starvedUntil = 0
+        failureInChange = nil
+    }
 
     private func die() {
         guard isAlive else { return }

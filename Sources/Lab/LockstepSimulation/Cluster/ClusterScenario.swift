@@ -36,7 +36,10 @@ package struct ClusterScenario: Sendable {
         package let time: Int64
         package let event: Event
 
-        package init(_ time: Int64, _ event: Event) { (self.time, self.event) = (time, event) }
+        package init(_ time: Int64, _ event: Event) {
+            self.time = time
+            self.event = event
+        }
     }
 
     package let nodeCount: Int
@@ -82,7 +85,8 @@ package struct ClusterScenario: Sendable {
     /// Creates a calm cluster in which every member holds the single shard, and only `events` happen.
     package init(founders: Int, nodes: Int? = nil, events: [Timed]) {
         var delays = SimulatedNetwork.Delays()
-        (delays.least, delays.most) = (20, 30)
+        delays.least = 20
+        delays.most = 30
         let count = nodes ?? founders
         self.init(
             nodeCount: count, founderCount: founders, shardSizes: [.max], events: events, delays: delays,

@@ -50,7 +50,8 @@ extension ClusterScenario {
         _ random: inout SeededRandom, faults: ClusterFaults, for setup: DurableSetup, nodeCount: Int, founders: Int,
         start: Int64
     ) -> ClusterScenario {
-        let (nodes, length) = (0...nodeCount - 1, 40_000)
+        let nodes = 0...nodeCount - 1
+        let length = 40_000
         var scenario = ClusterScenario(
             nodeCount: nodes.count, founderCount: founders, shardSizes: [setup.replicas ?? .max], events: [],
             delays: drawDelays(nodes.count, faults, &random), isCoherent: setup.isOneHost,
@@ -101,7 +102,8 @@ extension ClusterScenario {
                 isPaused ? .pauseInUpdate(node: 0, duration: duration(&random)) : .badUpdate(node: node, shard: 0),
                 &random)
             for _ in 0..<random.pick(0...4) {
-                let (node, count) = (random.pick(0...founderCount - 1), random.pick([1, 3]))
+                let node = random.pick(0...founderCount - 1)
+                let count = random.pick([1, 3])
                 events.append(Timed(time + Int64(random.pick(0...100)), .updates(node: node, shard: 0, count: count)))
             }
         }
@@ -151,7 +153,8 @@ extension ClusterScenario {
         let node = random.pick(0...nodeCount - 1)
         let others = (0..<nodeCount).filter { $0 != node }
         let start = Int64(random.pick(0...Int(healTime) / 2))
-        let (short, long) = (Int64(random.pick(600...1_600)), duration(&random))
+        let short = Int64(random.pick(600...1_600))
+        let long = duration(&random)
         let length = random.pick([short, long])
         events.append(Timed(start, .pause(node: node, duration: length)))
         for (from, to) in [([node], others), (others, [node])] {
@@ -205,7 +208,8 @@ extension ClusterScenario {
         case .partition, .oneWay:
             let all = random.shuffled(Array(0..<nodeCount))
             let size = random.pick(1...nodeCount)
-            let (one, other) = (Array(all.prefix(size)), Array(all.dropFirst(size)))
+            let one = Array(all.prefix(size))
+            let other = Array(all.dropFirst(size))
             let length = duration(&random)
             let time = add(.cut(from: one, to: other, duration: length), &random)
             if fault == .partition { events.append(Timed(time, .cut(from: other, to: one, duration: length))) }

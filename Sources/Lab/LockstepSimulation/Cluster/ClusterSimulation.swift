@@ -56,8 +56,11 @@ package struct ClusterSimulation: Sendable {
         draw: @escaping @Sendable (inout SeededRandom) -> ClusterScenario,
         workload: @escaping @Sendable (ClusterWorld) -> any Workload
     ) {
-        (self.seed, self.rules, self.isTraced) = (seed, rules, isTraced)
-        (self.draw, makeWorkload) = (draw, workload)
+        self.seed = seed
+        self.rules = rules
+        self.isTraced = isTraced
+        self.draw = draw
+        makeWorkload = workload
     }
 
     /// The result of a run.

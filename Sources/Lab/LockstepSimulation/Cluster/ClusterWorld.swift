@@ -84,7 +84,9 @@ final class ClusterWorld {
         for process in processes.values { process.dissolve() }
         // Closing the connections has scheduled more messages.
         clock.stop()
-        (nodes, processes, channels) = ([], [:], [])
+        nodes = []
+        processes = [:]
+        channels = []
     }
 
     // MARK: - Processes

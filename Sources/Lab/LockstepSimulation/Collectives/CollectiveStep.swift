@@ -19,7 +19,8 @@ struct CollectiveStep: Codable, Hashable, Sendable {
     /// Makes the operation, checks its result, and returns its name and its contributors.
     func run(in team: Team) async throws -> (operation: String, contributors: [Participant]) {
         var random = SeededRandom(seed: seed)
-        let (count, root) = (random.pick([0, 1, 50, 400, 900]), random.pick(team.participants))
+        let count = random.pick([0, 1, 50, 400, 900])
+        let root = random.pick(team.participants)
         let own = input(of: team.me, count: count)
         func sum(_ contributors: [Participant]) -> [Float] {
             let inputs = contributors.map { input(of: $0, count: count) }

@@ -21,7 +21,10 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     /// The updates of a second group, each with the ID that it had at first.
     fileprivate var calls: [CallID?] = []
 
-    init(_ world: ClusterWorld, flaw: CollectiveFlaw?) { (self.world, self.flaw) = (world, flaw) }
+    init(_ world: ClusterWorld, flaw: CollectiveFlaw?) {
+        self.world = world
+        self.flaw = flaw
+    }
 
     var groups: [GroupID] { [Collectives.group] }
 
@@ -71,7 +74,10 @@ private final class CollectiveProgram: Program, @unchecked Sendable {
     private var lastSteps: [Int] = []
     private var world: ClusterWorld { workload.world }
 
-    init(_ engine: ClusterEngine, _ workload: CollectiveWorkload) { (self.engine, self.workload) = (engine, workload) }
+    init(_ engine: ClusterEngine, _ workload: CollectiveWorkload) {
+        self.engine = engine
+        self.workload = workload
+    }
 
     func begin() { engine.begin { [self] in await run() } }
 

@@ -21,7 +21,9 @@ final class ClientLine {
     private var strandedSince: Int64?
 
     init(_ client: CoordinationClient, _ process: ClusterProcess, flaw: CoordinationFlaw?) {
-        (self.client, self.process, self.flaw) = (client, process, flaw)
+        self.client = client
+        self.process = process
+        self.flaw = flaw
     }
 
     /// Returns the client's end.
@@ -29,7 +31,8 @@ final class ClientLine {
         do {
             let near = try SimulatedSocket { [self] in carry($0, from: .client) }
             let far = try SimulatedSocket { [self] in carry($0, from: .node) }
-            (clientSocket, nodeSocket) = (near, far)
+            clientSocket = near
+            nodeSocket = far
             deliver(from: .client) { [self] in
                 process.engine.enter()
                 do { try process.engine.member.admit(far) } catch {

@@ -22,7 +22,8 @@ final class CoordinationClient: @unchecked Sendable {
     private(set) var connectionCount = 0
 
     init(_ index: Int, _ workload: CoordinationWorkload) {
-        (self.index, self.workload) = (index, workload)
+        self.index = index
+        self.workload = workload
         world.clock.schedule(after: world.random.pick(1...2_000)) { [weak self] in self?.start() }
     }
 
@@ -121,7 +122,8 @@ final class CoordinationClient: @unchecked Sendable {
     }
 
     func heal() {
-        (cutUntil, pausedUntil) = (0, 0)
+        cutUntil = 0
+        pausedUntil = 0
         wake()
     }
 
@@ -131,7 +133,9 @@ final class CoordinationClient: @unchecked Sendable {
         client?.process.enter(at: stamp)
         client?.end()
         for line in lines { line.dissolve() }
-        (client, party, lines) = (nil, nil, [])
+        client = nil
+        party = nil
+        lines = []
     }
 
     // MARK: - Connections

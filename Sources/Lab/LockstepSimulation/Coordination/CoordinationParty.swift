@@ -14,7 +14,10 @@ final class CoordinationParty: @unchecked Sendable {
 
     /// - Parameter runs: False while the process is stopped.
     init(_ name: String, _ coordination: Coordination, _ workload: CoordinationWorkload, runs: @escaping () -> Bool) {
-        (self.name, self.coordination, self.workload, self.runs) = (name, coordination, workload, runs)
+        self.name = name
+        self.coordination = coordination
+        self.workload = workload
+        self.runs = runs
         workload.add(self)
     }
 
@@ -38,7 +41,8 @@ final class CoordinationParty: @unchecked Sendable {
 
     /// The process has ended, or its sessions have.
     func end() {
-        (hasEnded, isAtRest) = (true, true)
+        hasEnded = true
+        isAtRest = true
         workload.holds.noteLoss(of: self, at: workload.now)
     }
 

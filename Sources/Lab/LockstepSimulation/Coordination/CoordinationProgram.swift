@@ -10,13 +10,15 @@ final class CoordinationProgram: Program, @unchecked Sendable {
     private var party: CoordinationParty?
 
     init(_ engine: ClusterEngine, _ workload: CoordinationWorkload) {
-        (self.engine, self.workload) = (engine, workload)
+        self.engine = engine
+        self.workload = workload
     }
 
     func begin() { engine.begin { [self] in await run() } }
 
     private func run() async {
-        let (scenario, flaw) = (workload.scenario, workload.flaw)
+        let scenario = workload.scenario
+        let flaw = workload.flaw
         let grace = Duration.nanoseconds(ClusterWorld.stamp(scenario.grace))
         var options = GroupOptions()
         options.changesKept = scenario.changesKept

@@ -69,7 +69,12 @@ struct CoordinationScenario: Sendable {
         breaks = random.oneIn(2)
         drawEvents(&random, cluster.healTime)
         // One lock with holds that outlast the grace, so that the member that is cut off often holds it.
-        if cluster.isolatesAMember { (errands, keyCount, longestPause, grace) = ([.lock], 1, 12_000, 2 * timeout) }
+        if cluster.isolatesAMember {
+            errands = [.lock]
+            keyCount = 1
+            longestPause = 12_000
+            grace = 2 * timeout
+        }
     }
 
     private mutating func drawEvents(_ random: inout SeededRandom, _ end: Int64) {
@@ -104,8 +109,10 @@ extension ClusterScenario {
     /// Draws the hazard for holds: a member is cut off from all others for longer than it keeps them.
     private mutating func drawIsolation(_ random: inout SeededRandom) {
         let node = random.pick(0...founderCount - 1)
-        let (others, time) = ((0..<nodeCount).filter { $0 != node }, Int64(random.pick(10_000...25_000)))
-        (isolatesAMember, healTime) = (true, max(healTime, time + 30_000))
+        let others = (0..<nodeCount).filter { $0 != node }
+        let time = Int64(random.pick(10_000...25_000))
+        isolatesAMember = true
+        healTime = max(healTime, time + 30_000)
         for (from, to) in [([node], others), (others, [node])] {
             events.append(Timed(time, .cut(from: from, to: to, duration: 30_000)))
         }

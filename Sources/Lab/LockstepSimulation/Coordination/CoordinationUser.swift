@@ -9,7 +9,10 @@ struct CoordinationUser: Sendable {
     private var coordination: Coordination { party.coordination }
     private var now: Int64 { workload.now }
 
-    init(_ party: CoordinationParty, _ number: Int) { (self.party, name) = (party, "\(party.name)/\(number)") }
+    init(_ party: CoordinationParty, _ number: Int) {
+        name = "\(party.name)/\(number)"
+        self.party = party
+    }
 
     /// Runs the errands. Returns false if the process is no longer in the cluster.
     func run() async -> Bool {
@@ -100,7 +103,8 @@ struct CoordinationUser: Sendable {
                 try await register.set($0, replacing: $1)
             }
         case .map:
-            let (map, entry) = (coordination.map(key, of: UInt64.self), "\(pick(1...3))")
+            let map = coordination.map(key, of: UInt64.self)
+            let entry = "\(pick(1...3))"
             try await access("map/\(key)/\(entry)") {
                 try await map.get(entry)
             } put: {
@@ -154,7 +158,8 @@ struct CoordinationUser: Sendable {
     }
 
     private func readOrWrite(_ key: String) async throws {
-        let (lock, patience) = (coordination.readWriteLock(key), patience(500...20_000))
+        let lock = coordination.readWriteLock(key)
+        let patience = patience(500...20_000)
         let all = 1 << 30
         if pick(1...3) == 1 {
             try await hold("readWriteLock/\(key)", capacity: all, weight: all) {
@@ -166,15 +171,18 @@ struct CoordinationUser: Sendable {
     }
 
     private func takePermits(_ key: String) async throws {
-        let (permits, count) = (3, pick(1...3))
-        let (semaphore, patience) = (try coordination.semaphore(key, permits: permits), patience(500...20_000))
+        let permits = 3
+        let count = pick(1...3)
+        let semaphore = try coordination.semaphore(key, permits: permits)
+        let patience = patience(500...20_000)
         try await hold("semaphore/\(key)", capacity: permits, weight: count) { body in
             try await semaphore.withPermits(count, timeout: patience) { try await body(nil) }
         }
     }
 
     private func lead(_ key: String) async throws {
-        let (election, patience) = (coordination.election(key), patience(500...20_000))
+        let election = coordination.election(key)
+        let patience = patience(500...20_000)
         try await hold("election/\(key)") { try await election.whileLeader(as: name, timeout: patience, $0) }
     }
 
@@ -266,7 +274,8 @@ struct CoordinationUser: Sendable {
         _ name: String, get: () async throws -> Versioned<UInt64>?, put: (UInt64) async throws -> UInt64,
         replace: (UInt64, UInt64) async throws -> UInt64?
     ) async throws {
-        let (values, began) = (workload.values, now)
+        let values = workload.values
+        let began = now
         switch pick(1...6) {
         case 1...3: values.noteRead(name, try await get(), from: began, to: now)
         case 4:

@@ -19,7 +19,8 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     private(set) var isClosing = false
 
     init(_ world: ClusterWorld, flaw: CoordinationFlaw?) {
-        (self.world, self.flaw) = (world, flaw)
+        self.world = world
+        self.flaw = flaw
         scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
         meetings = MeetingBook(parties: scenario.parties)
     }
@@ -97,6 +98,7 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         for client in clients { client.dissolve() }
         for party in parties { party.end() }
         holds.dissolve()
-        (clients, parties) = ([], [])
+        clients = []
+        parties = []
     }
 }

@@ -19,7 +19,11 @@ final class CoordinationHold: @unchecked Sendable {
     fileprivate var releasedAt: Int64?
 
     init(_ key: String, capacity: Int, weight: Int, of party: CoordinationParty, asked: Int64) {
-        (self.key, self.capacity, self.weight, self.party, self.asked) = (key, capacity, weight, party, asked)
+        self.key = key
+        self.capacity = capacity
+        self.weight = weight
+        self.party = party
+        self.asked = asked
     }
 
     /// True if the user may rely on the hold now.
@@ -36,7 +40,8 @@ final class HoldBook {
     func begin(_ hold: CoordinationHold, token: UInt64?, at now: Int64) throws(Violation) {
         // A hold may be lost before its user learns of the grant.
         guard hold.party.keeps else { return }
-        (hold.acquired, hold.token) = (now, token)
+        hold.acquired = now
+        hold.token = token
         let before = holds[hold.key, default: []]
         holds[hold.key, default: []].append(hold)
         count += 1
@@ -69,7 +74,8 @@ final class HoldBook {
     /// Notes that the user had to give up a hold, or does not know whether it was released.
     func noteLost(_ hold: CoordinationHold, at now: Int64) {
         guard hold.acquired != nil, !hold.isLost else { return }
-        (hold.endedAt, hold.isLost) = (hold.endedAt ?? now, true)
+        hold.endedAt = hold.endedAt ?? now
+        hold.isLost = true
         lossCount += 1
     }
 

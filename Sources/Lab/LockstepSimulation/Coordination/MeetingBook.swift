@@ -12,7 +12,10 @@ final class MeetingBook {
         /// done.
         fileprivate(set) var endedAt: Int64?
 
-        fileprivate init(_ party: CoordinationParty, began: Int64) { (self.party, self.began) = (party, began) }
+        fileprivate init(_ party: CoordinationParty, began: Int64) {
+            self.party = party
+            self.began = began
+        }
     }
 
     private struct Latch {
@@ -39,10 +42,14 @@ final class MeetingBook {
     }
 
     func noteReleased(_ visit: Visit, in generation: UInt64, at now: Int64) {
-        (visit.generation, visit.endedAt) = (generation, now)
+        visit.generation = generation
+        visit.endedAt = now
     }
 
-    func noteFailed(_ visit: Visit, at now: Int64) { (visit.hasFailed, visit.endedAt) = (true, now) }
+    func noteFailed(_ visit: Visit, at now: Int64) {
+        visit.hasFailed = true
+        visit.endedAt = now
+    }
 
     func finish() throws(Violation) {
         for (key, visits) in visits.sorted(by: { $0.key < $1.key }) {

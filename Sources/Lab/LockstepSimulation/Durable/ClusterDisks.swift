@@ -42,8 +42,11 @@ final class ClusterDisks: @unchecked Sendable {
         _ directories: [SimulatedDirectory], damagedPaths: Set<String>, _ setup: DurableSetup, hasFaults: Bool,
         in world: ClusterWorld
     ) {
-        (self.directories, self.damagedPaths, self.setup) = (directories, damagedPaths, setup)
-        (self.hasFaults, self.world) = (hasFaults, world)
+        self.directories = directories
+        self.damagedPaths = damagedPaths
+        self.setup = setup
+        self.hasFaults = hasFaults
+        self.world = world
     }
 
     // MARK: - Processes
@@ -53,7 +56,8 @@ final class ClusterDisks: @unchecked Sendable {
 
     /// Returns the storage of a process that is about to start.
     func storage(for record: MemberRecord) -> SimulatedStorage {
-        let (user, directory) = (User(), directories[record.peer.index])
+        let user = User()
+        let directory = directories[record.peer.index]
         check(directory, of: record)
         users[record.incarnation] = user
         user.latency = world.random.draw { $0.pick(world.scenario.diskLatencies) }
@@ -112,7 +116,12 @@ final class ClusterDisks: @unchecked Sendable {
     }
 
     /// Ends the faults that wait for an access.
-    func heal() { for user in users.values { (user.process.isFull, user.process.failsSync) = (false, false) } }
+    func heal() {
+        for user in users.values {
+            user.process.isFull = false
+            user.process.failsSync = false
+        }
+    }
 
     // MARK: - On a simulated thread
 

@@ -19,9 +19,9 @@ struct DirectoryContents: CustomStringConvertible {
             damage = try reader.verify().map(\.description)
             if let file = store.manifest.damagedFile { damage.append("Batches are missing in \"\(file)\".") }
             tail = store.manifest.tail
-            (identity, history, hasBothManifests) = (
-                store.manifest.identity, reader.history, store.damagedManifests.isEmpty
-            )
+            identity = store.manifest.identity
+            history = reader.history
+            hasBothManifests = store.damagedManifests.isEmpty
         } catch {
             if error as? LogError != .empty(directory.path) { damage = ["\(error)"] }
         }
@@ -120,7 +120,8 @@ final class DirectoryDamage {
             targets = [(extent.segment.file, extent.bytes)]
         }
         let (name, bytes) = random.draw { $0.pick(targets) }
-        let (offset, other) = (random.pick(ClosedRange(bytes)), random.pick(ClosedRange(bytes)))
+        let offset = random.pick(ClosedRange(bytes))
+        let other = random.pick(ClosedRange(bytes))
         // A misdirected block spoils two batches. A thin set trusts one log, which must not lose both an entry and its mark.
         switch random.pick((isThin ? 1 : 0)...3) {
         case 0:

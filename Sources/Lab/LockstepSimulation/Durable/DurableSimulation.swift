@@ -22,7 +22,10 @@ package struct DurableSimulation: Sendable {
         seed: UInt64, faults: ClusterFaults = .all, rules: Rules = .all, drifts: Bool = false, isTraced: Bool = false
     ) {
         self.drifts = drifts
-        (self.seed, self.faults, self.rules, self.isTraced) = (seed, faults, rules, isTraced)
+        self.seed = seed
+        self.faults = faults
+        self.rules = rules
+        self.isTraced = isTraced
     }
 
     /// The result of a run.
@@ -63,7 +66,9 @@ private final class DurableRun {
 
     init(_ simulation: DurableSimulation) {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
-        (self.simulation, self.random, damage) = (simulation, random, DirectoryDamage(random))
+        self.simulation = simulation
+        damage = DirectoryDamage(random)
+        self.random = random
         trace = SimulationTrace(isOn: simulation.isTraced)
         setup = random.draw { DurableSetup(&$0, drifts: simulation.drifts) }
         directories = "abcde".prefix(setup.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
@@ -132,7 +137,8 @@ private final class DurableRun {
         try serve(on: setup.majority)
         let holders = directories[1..<setup.majority].map { ($0, DirectoryContents($0).history) }
         trace.note(at: time, "\(copy.path) is put back from an old copy")
-        (directories[0], hasOldCopy) = (copy, true)
+        directories[0] = copy
+        hasOldCopy = true
         directories[1...].reverse()
         book.forgetAnswers()
         try serve(on: setup.majority)
@@ -220,7 +226,10 @@ private final class DurableRun {
             ClusterScenario.draw(&$0, faults: faults, for: setup, nodeCount: nodes, founders: founders, start: time)
         }
         scenario.firstIncarnation = nextIncarnation
-        if wanted == nil { (scenario.events, scenario.healTime) = ([], time + 1) }
+        if wanted == nil {
+            scenario.events = []
+            scenario.healTime = time + 1
+        }
         let allowsRefusals = hasOldCopy || damage.mayCauseRefusal
         let world = ClusterWorld(scenario, rules: simulation.rules, random: random, trace: trace) { [setup, book] in
             DurableWorkload($0, setup, book, allowsRefusals: allowsRefusals)

@@ -12,7 +12,10 @@ final class DurableWorkload: Workload {
     private var answeredBefore = Int.max
 
     init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallBook, allowsRefusals: Bool) {
-        (self.world, self.setup, self.book, self.allowsRefusals) = (world, setup, book, allowsRefusals)
+        self.world = world
+        self.setup = setup
+        self.book = book
+        self.allowsRefusals = allowsRefusals
     }
 
     /// The number of nodes of this cluster. The other directories stay unused.

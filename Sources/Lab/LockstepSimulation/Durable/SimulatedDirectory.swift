@@ -25,7 +25,10 @@ package final class SimulatedDirectory {
             unreadable.subtract(dirty)
         }
 
-        func sync() { (durable, dirty) = (bytes, []) }
+        func sync() {
+            durable = bytes
+            dirty = []
+        }
 
         /// Loses the writes since the last sync, or keeps them, or leaves each of their blocks old, new or garbled.
         func tear(_ random: SharedRandom) {
@@ -49,12 +52,18 @@ package final class SimulatedDirectory {
 
         fileprivate func copy() -> File {
             let copy = File()
-            (copy.bytes, copy.durable, copy.dirty, copy.unreadable) = (bytes, durable, dirty, unreadable)
+            copy.bytes = bytes
+            copy.durable = durable
+            copy.dirty = dirty
+            copy.unreadable = unreadable
             return copy
         }
     }
 
-    package init(_ path: String, random: SharedRandom) { (self.path, self.random) = (path, random) }
+    package init(_ path: String, random: SharedRandom) {
+        self.path = path
+        self.random = random
+    }
 
     /// The size of each file, in bytes.
     package var sizes: [String: Int] { files.mapValues(\.bytes.count) }
@@ -107,5 +116,8 @@ package final class SimulatedDirectory {
     }
 
     /// Replaces the disk with an empty one.
-    func erase() { (files, durableFiles) = ([:], [:]) }
+    func erase() {
+        files = [:]
+        durableFiles = [:]
+    }
 }

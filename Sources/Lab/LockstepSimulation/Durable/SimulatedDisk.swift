@@ -22,7 +22,10 @@ package struct SimulatedDisk: Disk, @unchecked Sendable {
 
         package init() {}
 
-        package func kill() { (isAlive, willAccess) = (false, nil) }
+        package func kill() {
+            isAlive = false
+            willAccess = nil
+        }
     }
 
     final class Lock: Sendable {
@@ -34,7 +37,9 @@ package struct SimulatedDisk: Disk, @unchecked Sendable {
     /// - Parameter siblings: The directories of the same host.
     package init(_ directory: SimulatedDirectory, siblings: [SimulatedDirectory] = [], in process: Process = Process())
     {
-        (self.directory, self.siblings, self.process) = (directory, siblings, process)
+        self.directory = directory
+        self.siblings = siblings
+        self.process = process
     }
 
     package var path: String { directory.path }

@@ -106,7 +106,9 @@ package final class SimulatedMember: @unchecked Sendable {
             storage?.note("leaves: \(error.message)")
             port.giveUp(error)
         }
-        (self.port, port.exchange, port.calls) = (port, exchange, calls)
+        self.port = port
+        port.exchange = exchange
+        port.calls = calls
         registry = GroupRegistry(
             pollers: pollers, region: region, catalogueQueue: catalogueQueue, calls: calls, view: { present.view },
             configuration: configuration, logger: Self.logger)
@@ -302,8 +304,11 @@ package final class SimulatedMember: @unchecked Sendable {
         if let loop { poller.dismiss(loop, because: error) }
         pollers.log?.end(because: error)
         process.end()
-        (loop, clients, port.requests) = (nil, nil, [])
-        (port.exchange, port.calls) = (nil, nil)
+        loop = nil
+        clients = nil
+        port.requests = []
+        port.exchange = nil
+        port.calls = nil
     }
 
     /// Returns when other members have the state of this node's replicas.

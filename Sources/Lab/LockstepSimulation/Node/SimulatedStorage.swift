@@ -16,7 +16,9 @@ package struct SimulatedStorage: Sendable {
         _ disk: any Disk, among nodeCount: Int, segmentBytes: Int, failureTimeout: Duration, diskTimeout: Duration,
         note: @escaping @Sendable (String) -> Void
     ) {
-        (self.disk, self.segmentBytes, self.note) = (disk, segmentBytes, note)
+        self.disk = disk
+        self.segmentBytes = segmentBytes
+        self.note = note
         configuration.expecting = nodeCount
         configuration.failureTimeout = failureTimeout
         configuration.diskTimeout = diskTimeout

@@ -55,7 +55,10 @@ final class SimulatedThread: Sendable {
 
     /// Runs the thread until it waits or ends.
     func goOn() {
-        state.withLock { ($0.awaited, $0.time) = (nil, now()) }
+        state.withLock {
+            $0.time = now()
+            $0.awaited = nil
+        }
         turnBegins.signal()
         turnEnds.wait()
     }

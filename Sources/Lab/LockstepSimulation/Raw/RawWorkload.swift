@@ -68,7 +68,9 @@ final class RawProgram: Program, @unchecked Sendable {
     }
 
     private func host(_ place: Int) async {
-        let (process, book, group) = (engine.process, senders[place].book, GroupID("ticks-\(place)"))
+        let process = engine.process
+        let book = senders[place].book
+        let group = GroupID("ticks-\(place)")
         do {
             senders[place].ticks = try await engine.member.hostRaw(group, placement: senders[place].placement) {
                 [weak engine] in
@@ -100,7 +102,8 @@ final class RawProgram: Program, @unchecked Sendable {
     }
 
     private func post(to place: Int) async {
-        let (process, book) = (engine.process, senders[place].book)
+        let process = engine.process
+        let book = senders[place].book
         guard let ticks = senders[place].ticks else { return }
         do {
             let size = process.world.random.pick(8...max(8, min(600, ticks.byteCountMax)))

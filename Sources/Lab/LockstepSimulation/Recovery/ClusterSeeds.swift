@@ -22,7 +22,9 @@ final class ClusterSeeds {
     }
 
     init(count: Int, isTimely: Bool, in world: ClusterWorld) {
-        (self.count, self.isTimely, self.world) = (count, isTimely, world)
+        self.count = count
+        self.isTimely = isTimely
+        self.world = world
         period = world.scenario.settings.timeout * 3 / 2
     }
 
@@ -58,7 +60,8 @@ final class ClusterSeeds {
     }
 
     private func call(_ others: [ClusterProcess], as caller: Caller) {
-        let (now, call) = (world.clock.now, caller.discovery.call)
+        let now = world.clock.now
+        let call = caller.discovery.call
         guard caller.discovery.number != caller.sent.number || now - caller.sent.at >= period / 2 else { return }
         caller.sent = (caller.discovery.number, now)
         for other in others {

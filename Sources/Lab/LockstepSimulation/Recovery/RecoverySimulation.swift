@@ -16,7 +16,10 @@ package struct RecoverySimulation: Sendable {
 
     /// Creates a run. Hosts crash and start again in any case; `faults` names the other faults.
     package init(seed: UInt64, faults: ClusterFaults = .all, rules: Rules = .all, isTraced: Bool = false) {
-        (self.seed, self.faults, self.rules, self.isTraced) = (seed, faults, rules, isTraced)
+        self.seed = seed
+        self.faults = faults
+        self.rules = rules
+        self.isTraced = isTraced
     }
 
     /// Runs to the end, or to the first broken promise.
@@ -55,7 +58,9 @@ private final class RecoveryRun {
                 &$0, faults: faults, for: setup, nodeCount: setup.nodeCount, founders: setup.nodeCount, start: start)
         }
         scenario.healTime = Int64(Self.faultTimes.upperBound)
-        (self.random, self.faults, trace) = (random, faults, SimulationTrace(isOn: simulation.isTraced))
+        self.random = random
+        self.faults = faults
+        trace = SimulationTrace(isOn: simulation.isTraced)
         directories = "abcde".prefix(setup.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
         seedCount = random.oneIn(2) ? 3 : setup.nodeCount
         world = ClusterWorld(scenario, rules: simulation.rules, random: random, trace: trace) { [book, setup] in
@@ -101,7 +106,8 @@ private final class RecoveryRun {
         let nodes = random.draw { $0.shuffled(Array(directories.indices)) }
         let struck = Array(nodes.prefix(random.pick(1...nodes.count)))
         var time = Int64(random.pick(Self.faultTimes))
-        let (kind, pause) = (random.pick(0...3), random.draw { $0.pick([1, 500, 8_000]) })
+        let kind = random.pick(0...3)
+        let pause = random.draw { $0.pick([1, 500, 8_000]) }
         let length = Int64(random.pick(1_000...60_000))
         guard kind != 0 || !faults.contains(.partition) else {
             // One side may be a single node, so that the others bridge the cut.
@@ -145,7 +151,9 @@ private final class RecoveryWorkload: Workload {
     private var answeredBefore = 0
 
     init(_ world: ClusterWorld, _ options: GroupOptions, _ book: CallBook) {
-        (self.world, self.options, self.book) = (world, options, book)
+        self.world = world
+        self.options = options
+        self.book = book
     }
 
     var groups: [GroupID] { [] }

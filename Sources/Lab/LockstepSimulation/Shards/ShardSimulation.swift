@@ -14,7 +14,10 @@ package struct ShardSimulation: Sendable {
 
     /// - Parameter flaw: A rule to take out, to see that the checkers notice.
     package init(seed: UInt64, faults: ClusterFaults = .all, flaw: ShardFlaw? = nil, isTraced: Bool = false) {
-        (self.seed, self.faults, self.flaw, self.isTraced) = (seed, faults, flaw, isTraced)
+        self.seed = seed
+        self.faults = faults
+        self.flaw = flaw
+        self.isTraced = isTraced
     }
 
     /// Runs to the end, or to the first broken promise.
@@ -39,7 +42,8 @@ package struct ShardSimulation: Sendable {
 
     /// Runs one cluster until all nodes crash, and a second one on the same disks until all is done.
     private func run(_ setup: ShardSetup, _ durable: DurableSetup, _ random: SharedRandom) -> ClusterSimulation.Result {
-        let (trace, book) = (SimulationTrace(isOn: isTraced), ShardBook())
+        let trace = SimulationTrace(isOn: isTraced)
+        let book = ShardBook()
         let directories = "abcde".prefix(durable.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
         var (time, incarnation, events): (Int64, UInt64, Int) = (0, 1, 0)
         while true {
@@ -75,7 +79,8 @@ package struct ShardSimulation: Sendable {
                     viewCount: Int(world.history.latest?.number ?? 1), hadMajority: true, counts: book.counts,
                     trace: trace.lines)
             }
-            (time, incarnation) = (world.clock.now + 1_000, incarnation + UInt64(world.processes.count))
+            time = world.clock.now + 1_000
+            incarnation = incarnation + UInt64(world.processes.count)
             for directory in directories { directory.failPower() }
         }
     }
@@ -110,7 +115,9 @@ struct ShardSetup: Sendable {
         // An upgrade makes a run several times longer, and the other flaws need none.
         default: upgrade = nil
         }
-        (tuning.partEntries, tuning.partSlots, tuning.flaw) = (1, 16_384, flaw)
+        tuning.partEntries = 1
+        tuning.partSlots = 16_384
+        tuning.flaw = flaw
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
 

@@ -20,7 +20,9 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     var isVerified = false
 
     init(_ world: ClusterWorld, _ setup: ShardSetup, _ book: ShardBook) {
-        (self.world, self.setup, self.book) = (world, setup, book)
+        self.world = world
+        self.setup = setup
+        self.book = book
     }
 
     /// The end of all replicas does not excuse a durable group from going on.
@@ -81,7 +83,10 @@ private final class ShardProgram: Program, @unchecked Sendable {
     /// False once the node has died, so that its program gets no answer.
     private var isAlive: Bool { !isDissolved && !engine.hasEnded }
 
-    init(_ engine: ClusterEngine, _ workload: ShardWorkload) { (self.engine, self.workload) = (engine, workload) }
+    init(_ engine: ClusterEngine, _ workload: ShardWorkload) {
+        self.engine = engine
+        self.workload = workload
+    }
 
     func begin() { engine.begin { [self] in await run() } }
 
@@ -105,7 +110,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
     private func run<Handle: ChronicleHandle>(
         _: Handle.Type, _ tuning: ShardTuning, _ make: @escaping @Sendable (LockstepSystem) -> Handle.Replica
     ) async {
-        let (setup, member) = (workload.setup, engine.member)
+        let setup = workload.setup
+        let member = engine.member
         do {
             let shards = try await Shards<Handle.Replica>.host(
                 ShardWorkload.family, count: setup.firstCount, on: member, setup.options, tuning, make
@@ -168,7 +174,9 @@ private final class ShardProgram: Program, @unchecked Sendable {
     }
 
     private func addLater(_ handle: some ChronicleHandle) async throws {
-        let (keys, entry, byTimer) = (someKeys(), someKeys()[0], world.random.oneIn(2))
+        let keys = someKeys()
+        let entry = someKeys()[0]
+        let byTimer = world.random.oneIn(2)
         let number = book.begin(keys)
         engine.process.note("leaves call \(number) for \(keys)")
         guard

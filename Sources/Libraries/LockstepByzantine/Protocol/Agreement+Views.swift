@@ -55,9 +55,13 @@ extension Agreement {
     }
 
     private mutating func enter(_ next: UInt64) {
-        (view, newView, proposals, waited) = (next, nil, [:], 0)
+        view = next
+        newView = nil
+        proposals = [:]
+        waited = 0
         // Clients send their requests again. The request of a client that was removed would spoil the batches of every leader.
-        (pending, awaited) = ([], [:])
+        pending = []
+        awaited = [:]
         reports = reports.filter { $0.value.change.signed.statement.view >= next }
     }
 
@@ -85,6 +89,7 @@ extension Agreement {
         note(begun.signed, seat)
         guard next > view || next == view && !isActive else { return }
         if next > view { enter(next) }
-        (newView, waited) = (begun, 0)
+        newView = begun
+        waited = 0
     }
 }

@@ -11,7 +11,10 @@ package final class Seat {
     private let signature: Cryptography.Sign
 
     package init(_ rules: Constitution, place: Int, machine: any AgreedMachine, sign: @escaping Cryptography.Sign) {
-        (self.rules, self.place, executor, signature) = (rules, place, Executor(machine, flaw: rules.flaw), sign)
+        self.place = place
+        executor = Executor(machine, flaw: rules.flaw)
+        self.rules = rules
+        signature = sign
     }
 
     package func sign(_ statement: Statement) -> Signed {
@@ -143,7 +146,8 @@ package struct Agreement: Codable, Sendable {
             note(signed, seat)
             if let proposal { note(proposal, seat) }
         case .viewChange(let change, let batch):
-            let (party, view) = (change.signed.party, change.signed.statement.view)
+            let party = change.signed.party
+            let view = change.signed.statement.view
             note(change.signed, seat)
             guard party != seat.place, seat.rules.leader(of: view) == seat.place,
                 view > reports[party]?.change.signed.statement.view ?? 0
@@ -160,7 +164,9 @@ package struct Agreement: Codable, Sendable {
             guard sequence > executed, (try? seat.executor.load(state, at: sequence)) != nil else { return }
             latest = Checkpoint(
                 sequence: sequence, state: state, weight: seat.executor.weight, certificate: certificate)
-            (stable, log, divergence) = (latest, [], nil)
+            stable = latest
+            log = []
+            divergence = nil
             advance(to: certificate, seat)
         case .evidence(let found): if evidence[found.first.party] == nil { evidence[found.first.party] = found }
         }
@@ -288,13 +294,18 @@ package struct Agreement: Codable, Sendable {
     }
 
     private mutating func advance(to certificate: Certificate, _ seat: Seat) {
-        (executed, proof, prepared) = (certificate.statement.sequence, certificate, nil)
+        executed = certificate.statement.sequence
+        proof = certificate
+        prepared = nil
         proposals = proposals.filter { [executed] in $0.key > executed }
         ballots.forget(before: executed, within: seat.rules.window)
         pending.removeAll { $0.number <= seat.executor.receipts[$0.client]?.number ?? 0 }
         guard !awaited.isEmpty else { return }
         awaited = awaited.filter { $0.value > seat.executor.receipts[$0.key]?.number ?? 0 }
-        if awaited.isEmpty, isActive { (waited, fruitfulView) = (0, view) }
+        if awaited.isEmpty, isActive {
+            waited = 0
+            fruitfulView = view
+        }
         chooseAwaited()
     }
 
@@ -330,11 +341,13 @@ package struct Agreement: Codable, Sendable {
         let others = seat.rules.keys.indices.compactMap { ballots[.checkpoint, of: $0, at: 0]?.statement }
         if let certificate = ballots.certificate(for: own, by: seat.rules) {
             latest.certificate = certificate
-            (stable, divergence) = (latest, nil)
+            stable = latest
+            divergence = nil
         } else if divergence != own.sequence,
             others.count(where: { $0.sequence == own.sequence && $0 != own }) > seat.rules.tolerance
         {
-            (stable, divergence) = (nil, own.sequence)
+            stable = nil
+            divergence = own.sequence
         } else {
             return
         }
@@ -342,5 +355,9 @@ package struct Agreement: Codable, Sendable {
     }
 
     /// Forgets this party's votes, as a party without a disk would. Only the simulator calls it.
-    package mutating func forgetVotes() { (ballots, proposals, prepared) = (Ballots(), [:], nil) }
+    package mutating func forgetVotes() {
+        ballots = Ballots()
+        proposals = [:]
+        prepared = nil
+    }
 }

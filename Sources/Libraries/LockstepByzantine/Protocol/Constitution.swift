@@ -40,9 +40,9 @@ package struct Constitution: Sendable {
     package var patience = usualPatience
 
     package init(_ committee: Committee) {
-        (keys, clients, tolerance) = (
-            committee.parties.map(\.key.bytes), Set(committee.clients.map(\.bytes)), committee.tolerance
-        )
+        keys = committee.parties.map(\.key.bytes)
+        clients = Set(committee.clients.map(\.bytes))
+        tolerance = committee.tolerance
         domain = Cryptography.hash(
             Array("lockstep-byzantine-1".utf8) + [UInt8(clamping: keys.count)] + keys.joined(),
             Array(committee.name.utf8))

@@ -26,7 +26,8 @@ package final class Executor {
     private let flaw: ByzantineFlaw?
 
     package init(_ machine: any AgreedMachine, flaw: ByzantineFlaw? = nil) {
-        (self.machine, self.flaw) = (machine, flaw)
+        self.machine = machine
+        self.flaw = flaw
     }
 
     package static func digest(ofState state: [UInt8]) -> Digest { Cryptography.hash([8], state) }
@@ -39,7 +40,9 @@ package final class Executor {
     /// Replaces the state by an encoded state. Nothing changes if that fails.
     func load(_ bytes: [UInt8], at sequence: UInt64) throws {
         let state: State = try WireReader.value(in: bytes)
-        (machine, receipts, weight) = (try machine.decoding(state.machine), state.receipts, state.weight)
+        machine = try machine.decoding(state.machine)
+        receipts = state.receipts
+        weight = state.weight
         self.sequence = sequence
     }
 

@@ -9,7 +9,9 @@ package struct Signed: Sendable, Hashable, Codable {
     package let signature: [UInt8]
 
     package init(_ statement: Statement, party: Int, signature: [UInt8]) {
-        (self.statement, self.party, self.signature) = (statement, party, signature)
+        self.statement = statement
+        self.party = party
+        self.signature = signature
     }
 }
 
@@ -35,7 +37,9 @@ package struct SignedRequest: Sendable, Hashable, Codable {
     package var signature: [UInt8] = []
 
     package init(client: [UInt8], number: UInt64, body: [UInt8]) {
-        (self.client, self.number, self.body) = (client, number, body)
+        self.client = client
+        self.number = number
+        self.body = body
     }
 
     package var statement: Statement { Statement(.request, sequence: number, digest: Cryptography.hash([0], body)) }
@@ -69,7 +73,9 @@ package struct ViewChange: Sendable, Hashable, Codable {
     package let prepared: Certificate?
 
     package init(_ signed: Signed, proof: Certificate?, prepared: Certificate?) {
-        (self.signed, self.proof, self.prepared) = (signed, proof, prepared)
+        self.signed = signed
+        self.proof = proof
+        self.prepared = prepared
     }
 
     package static func digest(ofPrepared prepared: Certificate?) -> Digest {
@@ -83,7 +89,10 @@ package struct NewView: Sendable, Hashable, Codable {
     package let signed: Signed
     package let changes: [ViewChange]
 
-    package init(_ signed: Signed, changes: [ViewChange]) { (self.signed, self.changes) = (signed, changes) }
+    package init(_ signed: Signed, changes: [ViewChange]) {
+        self.signed = signed
+        self.changes = changes
+    }
 
     package static func digest(of changes: [ViewChange]) -> Digest {
         Cryptography.hash([4], changes.flatMap { [UInt8(clamping: $0.signed.party)] + $0.signed.statement.bytes })
@@ -196,7 +205,10 @@ package struct Outgoing: Sendable, Codable {
     /// The place of the receiving party; nil for all other parties. An answer goes to its client.
     package let party: Int?
 
-    package init(_ message: Message, to party: Int? = nil) { (self.message, self.party) = (message, party) }
+    package init(_ message: Message, to party: Int? = nil) {
+        self.message = message
+        self.party = party
+    }
 }
 
 extension Statement {

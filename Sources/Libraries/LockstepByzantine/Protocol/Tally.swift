@@ -5,7 +5,10 @@ package struct Tally {
     /// The first reply of each party.
     private(set) var replies: [Int: [UInt8]?] = [:]
 
-    package init(_ request: SignedRequest) { (self.request, digest) = (request, request.digest) }
+    package init(_ request: SignedRequest) {
+        digest = request.digest
+        self.request = request
+    }
 
     /// Records a valid answer. Returns true if its reply counts.
     package mutating func add(_ answer: Answer, by rules: Constitution) -> Bool {

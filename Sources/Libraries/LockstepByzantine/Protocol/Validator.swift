@@ -34,7 +34,8 @@ package final class Validator {
         case .viewChange(let change, let batch):
             return accepts(change) && change.prepared.map { $0.statement.digest == batch.digest } ?? batch.isEmpty
         case .newView(let newView):
-            let (statement, changes) = (newView.signed.statement, newView.changes)
+            let statement = newView.signed.statement
+            let changes = newView.changes
             return acceptsFromLeader(newView.signed, as: .newView) && statement.digest == NewView.digest(of: changes)
                 && changes.count >= rules.threshold(of: .viewChange)
                 && Set(changes.map(\.signed.party)).count == changes.count
@@ -60,7 +61,8 @@ package final class Validator {
     }
 
     func proves(_ evidence: Evidence) -> Bool {
-        let (first, second) = (evidence.first, evidence.second)
+        let first = evidence.first
+        let second = evidence.second
         return first.party == second.party && first.statement.contradicts(second.statement)
             && accepts(first, as: first.statement.kind) && accepts(second, as: first.statement.kind)
     }

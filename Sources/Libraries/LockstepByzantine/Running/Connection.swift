@@ -24,7 +24,9 @@ final class Connection: ChannelInboundHandler {
 
     /// Serves a channel. It must be called on the channel's event loop.
     init(_ channel: any Channel, bytesMax: Int, receive: @escaping (Frame, Connection) -> Void) throws {
-        (self.channel, self.bytesMax, self.receive) = (channel, bytesMax, receive)
+        self.channel = channel
+        self.bytesMax = bytesMax
+        self.receive = receive
         try channel.pipeline.syncOperations.addHandler(self)
     }
 

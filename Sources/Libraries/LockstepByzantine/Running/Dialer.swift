@@ -22,8 +22,11 @@ final class Dialer {
         to place: Int, of committee: Committee, _ rules: Constitution, on loop: any EventLoop,
         receive: @escaping (Message) -> Void
     ) {
-        (self.place, addresses, self.rules) = (place, committee.parties[place].addresses, rules)
-        (self.loop, self.receive) = (loop, receive)
+        addresses = committee.parties[place].addresses
+        self.place = place
+        self.rules = rules
+        self.loop = loop
+        self.receive = receive
     }
 
     /// The connection, once the party has sent its challenge.

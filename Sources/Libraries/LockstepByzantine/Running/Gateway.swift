@@ -12,7 +12,8 @@ final class Gateway {
         let connection: Connection
         let challenge = (0..<32).map { _ in UInt8.random(in: .min ... .max) }
         /// The keys that the caller has proven, and the party to which one of them belongs.
-        var (keys, party) = (Set<[UInt8]>(), Int?.none)
+        var keys = Set<[UInt8]>()
+        var party = Int?.none
         /// The parts of a checkpoint that have arrived.
         var state: [UInt8] = []
 
@@ -45,7 +46,8 @@ final class Gateway {
     private var paces: [Int: RepairPace] = [:]
 
     init(_ committee: Committee, place: Int, key: PrivateKey, on loop: any EventLoop) {
-        (self.place, rules) = (place, Constitution(committee))
+        self.place = place
+        rules = Constitution(committee)
         validator = Validator(rules)
         for other in committee.parties.indices where other != place {
             // The other party sends its messages on a connection of its own.

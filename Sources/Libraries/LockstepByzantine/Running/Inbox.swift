@@ -29,7 +29,8 @@ struct Inbox {
     }
 
     mutating func take() -> [Message] {
-        (bytes, numbers) = ([:], [:])
+        bytes = [:]
+        numbers = [:]
         return exchange(&messages, with: [])
     }
 

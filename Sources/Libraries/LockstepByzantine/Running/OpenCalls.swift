@@ -55,7 +55,8 @@ final class OpenCalls {
     private var timer: RepeatedTask?
 
     init(_ committee: Committee, on loop: any EventLoop) {
-        (self.committee, rules) = (committee, Constitution(committee))
+        rules = Constitution(committee)
+        self.committee = committee
         validator = Validator(rules)
         dialers = committee.parties.indices.map { place in
             let dialer = Dialer(to: place, of: committee, rules, on: loop) { [weak self] message in

@@ -21,8 +21,13 @@ final class PartyWork: Sendable {
         gateway: NIOLoopBound<Gateway>, wakes: AsyncStream<Void>,
         waker: AsyncStream<Void>.Continuation
     ) {
-        (self.committee, self.leaderTimeout) = (committee, leaderTimeout)
-        (self.node, self.log, self.gateway, self.wakes, self.waker) = (node, log, gateway, wakes, waker)
+        self.committee = committee
+        self.leaderTimeout = leaderTimeout
+        self.node = node
+        self.log = log
+        self.gateway = gateway
+        self.wakes = wakes
+        self.waker = waker
     }
 
     /// Runs until the task is cancelled, or the node has left.
@@ -62,9 +67,8 @@ final class PartyWork: Sendable {
         var lastProblem: String?
         for await _ in wakes {
             do {
-                let (messages, ticks) = (
-                    try await onGateway { $0.inbox.take() }, isTickDue.exchange(false, ordering: .relaxed)
-                )
+                let messages = try await onGateway { $0.inbox.take() }
+                let ticks = isTickDue.exchange(false, ordering: .relaxed)
                 guard ticks || !messages.isEmpty else { continue }
                 var executed: UInt64 = 0
                 defer {
@@ -85,12 +89,14 @@ final class PartyWork: Sendable {
     }
 
     private func keepTime() async throws {
-        var (executed, waited) = (UInt64(0), Duration.zero)
+        var executed = UInt64(0)
+        var waited = Duration.zero
         while hasQuorum {
             let round = try await log.reading(.local).round(
                 for: onGateway { [executed] in $0.takeNeeds(behind: executed) }, after: executed)
             try await onGateway { $0.send(round) }
-            (executed, waited) = (round.executed, waited + Self.tick)
+            executed = round.executed
+            waited = waited + Self.tick
             // The timeout sets the pace of the ticks, and not their number, so that a replay does not depend on it.
             if waited >= leaderTimeout / Constitution.usualPatience {
                 waited -= leaderTimeout / Constitution.usualPatience
@@ -105,15 +111,14 @@ final class PartyWork: Sendable {
 
     /// Logs the changes that an operator must know.
     private func report() async throws {
-        let (logger, names) = (log.group.logger, committee.parties.map(\.name))
-        var (known, absent) = (
-            PartyLog.Summary(view: 0, executed: 0, hasDiverged: false, checkpointBytes: 0, evidence: []), [Int]()
-        )
+        let logger = log.group.logger
+        let names = committee.parties.map(\.name)
+        var known = PartyLog.Summary(view: 0, executed: 0, hasDiverged: false, checkpointBytes: 0, evidence: [])
+        var absent = [Int]()
         while true {
             try await Task.sleep(for: .seconds(1))
-            let (summary, unreachable) = (
-                try await log.reading(.local).summary(), try await onGateway { $0.unreachable }
-            )
+            let summary = try await log.reading(.local).summary()
+            let unreachable = try await onGateway { $0.unreachable }
             if summary.view != known.view {
                 logger?.notice(
                     "the committee has another leader",
@@ -140,7 +145,8 @@ final class PartyWork: Sendable {
                     "a party has signed two statements that contradict each other",
                     metadata: ["party": "\(names[evidence.first.party])", "statements": "\(evidence.statements)"])
             }
-            (known, absent) = (summary, unreachable)
+            absent = unreachable
+            known = summary
         }
     }
 }

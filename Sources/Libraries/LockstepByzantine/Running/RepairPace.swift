@@ -22,7 +22,8 @@ struct RepairPace {
         let present = [status.view, status.executed, status.hasProposal ? 1 : 0]
         if exchange(&position, with: present) != present {
             // Progress cannot put the repair off for ever, because a liar may be feeding the party one batch at a time.
-            (pause, dueAt) = (firstPause, min(now, servedAt + 3_000_000_000) + firstPause)
+            pause = firstPause
+            dueAt = min(now, servedAt + 3_000_000_000) + firstPause
         }
         return now >= max(dueAt, drainedAt)
     }
@@ -32,7 +33,8 @@ struct RepairPace {
         guard bytes > Self.smallBytesMax else { return }
         pause = min(2 * pause + 1_000_000_000, 30_000_000_000)
         drainedAt = now + 60 * Int64(bytes)
-        (servedAt, dueAt) = (drainedAt, drainedAt + pause)
+        servedAt = drainedAt
+        dueAt = drainedAt + pause
     }
 }
 

@@ -16,9 +16,15 @@ struct HashedKey<Base: Hashable & Encodable & Sendable>: TreeKey {
     @usableFromInline let digest: UInt64
     @usableFromInline let base: Base
 
-    @inlinable init(_ base: Base) { (digest, self.base) = (LockstepCollections.digest(of: base), base) }
+    @inlinable init(_ base: Base) {
+        digest = LockstepCollections.digest(of: base)
+        self.base = base
+    }
 
-    @inlinable init(_ base: Base, digest: UInt64) { (self.digest, self.base) = (digest, base) }
+    @inlinable init(_ base: Base, digest: UInt64) {
+        self.digest = digest
+        self.base = base
+    }
 
     @inlinable static var isOrderedByDigest: Bool { true }
 

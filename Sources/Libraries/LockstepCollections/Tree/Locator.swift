@@ -29,7 +29,8 @@ struct ByKey<Key: TreeKey>: Locator {
     /// Returns the first slot in a range that has a key above ``key``, or the end of the range.
     @inlinable @inline(__always)
     func upperBound(in slots: Range<Int>, isAbove: (Int) -> Bool) -> Int {
-        var (start, end) = (slots.lowerBound, slots.upperBound)
+        var start = slots.lowerBound
+        var end = slots.upperBound
         guard Key.isOrderedByDigest else {
             while start < end {
                 let middle = (start + end) / 2

@@ -36,9 +36,13 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
 
     @inlinable
     mutating func putBack(_ value: consuming Value, at locator: some Locator<Key>) {
-        var (locator, value) = (locator, Optional(value))
+        var locator = locator
+        var value = Optional(value)
         let stamp = tick()
-        _ = root.change(at: &locator) { entry in (entry.value, entry.stamp) = (value.take(), stamp) }
+        _ = root.change(at: &locator) { entry in
+            entry.value = value.take()
+            entry.stamp = stamp
+        }
     }
 
     /// Inserts an entry at the place that `locator` finds. Returns false, and inserts nothing, if it finds an equal key.
@@ -67,11 +71,13 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     /// Returns the number of keys that meet a condition. They must all come before the other keys.
     @inlinable
     func prefixLength(where isBefore: (Key) -> Bool) -> Int {
-        var (node, rank) = (root, 0)
+        var node = root
+        var rank = 0
         while !node.isLeaf {
             var slot = 0
             while slot + 1 < node.children.count, isBefore(node.children[slot + 1].bound) {
-                (rank, slot) = (rank + node.children[slot].count, slot + 1)
+                rank = rank + node.children[slot].count
+                slot = slot + 1
             }
             node = node.children[slot].node
         }
@@ -87,7 +93,9 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     /// the tree does not descend from that revision.
     func unchangedRuns(since earlier: ReplicatedRevision) -> [Range<Int>]? {
         guard let changes = revision.changes(since: earlier) else { return nil }
-        var (runs, start, rank) = ([Range<Int>](), 0, 0)
+        var runs = [Range<Int>]()
+        var start = 0
+        var rank = 0
         root.forEachLeaf { entries in
             for slot in entries.indices where changes.contains(entries[slot].stamp) {
                 if start < rank + slot { runs.append(start..<rank + slot) }
@@ -114,7 +122,10 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
                 (leaf, slot) = root.read(at: &locator) { entries, slot, _ in (entries, slot) }
             }
             guard slot < leaf.count, let value = leaf[slot].value else { return nil }
-            defer { (slot, rank) = (slot + 1, rank + 1) }
+            defer {
+                slot = slot + 1
+                rank = rank + 1
+            }
             return (leaf[slot].key, value)
         }
     }
@@ -124,7 +135,9 @@ extension Tree where Key: TreeKey {
     /// Returns the number of keys below a key, and whether the tree has that key.
     @inlinable
     func rank(of key: Key) -> (rank: Int, isPresent: Bool) {
-        var (locator, node, rank) = (ByKey(key), root, 0)
+        var locator = ByKey(key)
+        var node = root
+        var rank = 0
         while !node.isLeaf {
             let slot = locator.descend(in: node.children)
             rank += (0..<slot).reduce(0) { $0 + node.children[$1].count }

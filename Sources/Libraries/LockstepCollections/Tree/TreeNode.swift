@@ -19,7 +19,9 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
 
         @inlinable
         init(_ key: Key, _ value: consuming Value, stamp: UInt32) {
-            (self.key, self.value, self.stamp) = (key, .some(value), stamp)
+            self.key = key
+            self.value = .some(value)
+            self.stamp = stamp
         }
     }
 
@@ -35,7 +37,8 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
         @inlinable
         init(_ node: TreeNode) {
             bound = node.isLeaf ? node.entries[0].key : node.children[0].bound
-            (count, self.node) = (node.count, node)
+            count = node.count
+            self.node = node
         }
     }
 
@@ -44,7 +47,8 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
 
     @inlinable
     init(entries: ContiguousArray<Entry> = [], children: ContiguousArray<Child> = []) {
-        (self.entries, self.children) = (entries, children)
+        self.entries = entries
+        self.children = children
     }
 
     @inlinable var isLeaf: Bool { children.isEmpty }

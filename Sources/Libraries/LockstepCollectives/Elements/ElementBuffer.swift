@@ -36,16 +36,18 @@ package final class ElementBuffer: @unchecked Sendable, Elements {
                 "The array of \(type) with the shape \(Array(shape.prefix(64))) cannot be read. Pass an aligned address, and up to 64 lengths that fit the memory."
             )
         }
-        (memory, elementType, rowShape, isOwner) = (
-            .init(start: start, count: size), type, Array(shape.dropFirst()), false
-        )
+        memory = .init(start: start, count: size)
+        elementType = type
+        rowShape = Array(shape.dropFirst())
+        isOwner = false
     }
 
     /// Creates a buffer with memory of its own, which `fill` writes.
     package init(of type: ElementType, count: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
-        (memory, elementType, rowShape, isOwner) = (
-            .allocate(byteCount: count * type.size, alignment: 16), type, [], true
-        )
+        memory = .allocate(byteCount: count * type.size, alignment: 16)
+        elementType = type
+        rowShape = []
+        isOwner = true
         LargeMemory.prepare(memory)
         fill(memory)
     }

@@ -32,7 +32,8 @@ struct Fold {
     }
 
     private func run<Numbers: Arithmetic>(_ reduction: Reduction, in _: Numbers.Type) {
-        let (size, step) = (MemoryLayout<Numbers.Element>.size, Self.pieceBytes / MemoryLayout<Numbers.Wide>.size)
+        let size = MemoryLayout<Numbers.Element>.size
+        let step = Self.pieceBytes / MemoryLayout<Numbers.Wide>.size
         let partial = UnsafeMutablePointer<Numbers.Wide>.allocate(capacity: min(count, step))
         defer { partial.deallocate() }
         @inline(__always)
@@ -40,9 +41,9 @@ struct Fold {
             Numbers.widen(input.loadUnaligned(fromByteOffset: index &* size, as: Numbers.Element.self))
         }
         for start in stride(from: 0, to: count, by: step) {
-            let (indices, first, output) = (
-                0..<min(step, count - start), inputs[0] + start * size, results + start * size
-            )
+            let indices = 0..<min(step, count - start)
+            let first = inputs[0] + start * size
+            let output = results + start * size
             for index in indices { partial[index] = element(index, of: first) }
             for input in inputs.dropFirst() {
                 let next = input + start * size

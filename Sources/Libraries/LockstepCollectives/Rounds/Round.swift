@@ -24,7 +24,10 @@ struct Contribution: Sendable, Codable {
     /// For each place in the roster, the first offset of that participant's share of the data, and its end. Empty if all get all of it.
     var bounds: [Int] = []
 
-    init(_ data: Blob = Blob(), bounds: [Int] = []) { (self.data, self.bounds) = (data, bounds) }
+    init(_ data: Blob = Blob(), bounds: [Int] = []) {
+        self.data = data
+        self.bounds = bounds
+    }
 
     /// Returns true if the shares fit a roster.
     func isValid(for count: Int) -> Bool {
@@ -157,13 +160,16 @@ struct TeamState: Sendable, Codable {
         let decision = Decision(
             round: round, contributed: signatures.map { $0 != nil }, roster: next, admitted: admitted,
             failure: failure)
-        (last, lastRoster, lastInputs) = (decision, roster, inputs)
+        last = decision
+        lastRoster = roster
+        lastInputs = inputs
         begin(round + 1, with: next)
         return decision
     }
 
     private mutating func begin(_ round: UInt64, with roster: [Seat]) {
-        (self.round, self.roster) = (round, roster)
+        self.round = round
+        self.roster = roster
         signatures = Array(repeating: nil, count: roster.count)
         isGone = Array(repeating: false, count: roster.count)
         inputs = Array(repeating: nil, count: roster.count)

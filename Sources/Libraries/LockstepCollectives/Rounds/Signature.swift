@@ -24,9 +24,11 @@ struct Signature: Sendable, Hashable, Codable, CustomStringConvertible {
         _ operation: Operation, _ element: ElementType? = nil, _ reduction: Reduction? = nil, count: Int? = nil,
         root: Participant? = nil
     ) {
-        (self.operation, self.element, self.reduction, self.count, self.root) = (
-            operation, element, reduction, count, root?.id
-        )
+        self.operation = operation
+        self.element = element
+        self.reduction = reduction
+        self.count = count
+        self.root = root?.id
     }
 
     init(
@@ -74,9 +76,8 @@ extension Signature: WireCodable {
                 .invalid, "An operation is unknown to this release. Run one release on all participants.")
         }
         self.init(operation, ElementType(rawValue: numbers[1] &- 1), Reduction(rawValue: numbers[2] &- 1))
-        (count, root) = (
-            numbers[3] > 0 ? numbers[3] - 1 : nil, numbers[4] == 0 ? nil : UInt64(truncatingIfNeeded: numbers[4])
-        )
+        count = numbers[3] > 0 ? numbers[3] - 1 : nil
+        root = numbers[4] == 0 ? nil : UInt64(truncatingIfNeeded: numbers[4])
         rowShape = Array(numbers[5...])
     }
 

@@ -30,7 +30,9 @@ final class PendingRequests: Sendable {
     ///   - coordinator: A handle whose queries see every change that is published to this process.
     ///   - executor: The executor on which published changes are read.
     init(_ coordinator: Coordinator.Handle, on executor: (any TaskExecutor)?, whenOut: @escaping @Sendable () -> Void) {
-        (self.coordinator, self.executor, self.whenOut) = (coordinator, executor, whenOut)
+        self.coordinator = coordinator
+        self.executor = executor
+        self.whenOut = whenOut
     }
 
     /// Opens a request, before it is sent.
@@ -99,7 +101,11 @@ final class PendingRequests: Sendable {
 
     private func endAll(because error: any Error) {
         let turns = state.withLock { state in
-            defer { (state.turns, state.unanswered, state.inDoubt) = ([:], [], []) }
+            defer {
+                state.turns = [:]
+                state.unanswered = []
+                state.inDoubt = []
+            }
             return state.turns
         }
         for (_, turn) in turns.sorted(by: { $0.key < $1.key }) { turn.end(.failure(error)) }

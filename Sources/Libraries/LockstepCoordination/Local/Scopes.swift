@@ -18,7 +18,8 @@ final class Scopes: Sendable {
     }
 
     init(patience: Duration, timeSinceLeaseExpired: @escaping @Sendable () -> Duration) {
-        (self.patience, self.timeSinceLeaseExpired) = (patience, timeSinceLeaseExpired)
+        self.patience = patience
+        self.timeSinceLeaseExpired = timeSinceLeaseExpired
     }
 
     /// The number of times that this process was found to be out of the cluster. A grant is valid only until the next time.

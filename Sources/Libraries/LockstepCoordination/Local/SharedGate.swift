@@ -18,7 +18,8 @@ struct SharedGate: Sendable {
 
     /// Waits for a turn.
     func enter(weight: Int, label: String? = nil, within timeout: Duration?) async throws -> Hold {
-        let (coordinator, key) = (coordination.coordinator, key)
+        let coordinator = coordination.coordinator
+        let key = key
         let grant = try await coordination.turn(at: key, within: timeout) { ticket in
             try await coordinator.enter(key, capacity: capacity, weight: weight, label: label, ticket: ticket)
         } withdraw: { ticket in
@@ -28,7 +29,8 @@ struct SharedGate: Sendable {
     }
 
     func leave(_ ticket: Ticket) async {
-        let (coordinator, key) = (coordination.coordinator, key)
+        let coordinator = coordination.coordinator
+        let key = key
         await coordination.giveBack { try await coordinator.leave(key, ticket: ticket) }
     }
 

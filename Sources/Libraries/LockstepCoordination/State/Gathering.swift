@@ -5,7 +5,10 @@ struct Gathering: Codable, Sendable, Equatable {
     let breaks: Bool
     private(set) var arrived: [Party] = []
 
-    init(parties: Int, breaks: Bool) { (self.parties, self.breaks) = (parties, breaks) }
+    init(parties: Int, breaks: Bool) {
+        self.parties = parties
+        self.breaks = breaks
+    }
 
     /// True if all parties have arrived.
     var isComplete: Bool { arrived.count >= parties }

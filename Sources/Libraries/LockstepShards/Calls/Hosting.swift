@@ -140,7 +140,9 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 return actor
             }.group
         }
-        (common.allowedAtMemoryLimit, common.execution, common.sends) = (["begin", "beginSurvey"], .inline, true)
+        common.allowedAtMemoryLimit = ["begin", "beginSurvey"]
+        common.execution = .inline
+        common.sends = true
         let map: ShardMap.Handle
         do {
             map = try await host.host(name, placement: .everyone, options: common) {

@@ -35,7 +35,8 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     init(map: ShardMap.Handle, openMap: @escaping @Sendable () async throws -> ShardMap.Handle, _ open: @escaping Open)
     {
         self.map = Mutex(map)
-        (self.openMap, openShard) = (openMap, open)
+        self.openMap = openMap
+        openShard = open
     }
 
     /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.

@@ -25,7 +25,10 @@ final class ShardRouter: Sendable {
         @exclusivity(unchecked) var isDropped = false
 
         init(_ call: EncodedCall, slot: Int, slots: [Int], deadline: Int64) {
-            (self.call, self.slot, self.slots, self.deadline) = (call, slot, slots, deadline)
+            self.call = call
+            self.slot = slot
+            self.slots = slots
+            self.deadline = deadline
         }
     }
 
@@ -36,7 +39,8 @@ final class ShardRouter: Sendable {
         var postponed: [Int64: Routed] = [:]
         /// The tickets whose outcomes this process has, and the shard may drop.
         var fetched: [Int64] = []
-        var (isSending, isPolling) = (false, false)
+        var isSending = false
+        var isPolling = false
     }
 
     private struct Gate {
@@ -52,7 +56,8 @@ final class ShardRouter: Sendable {
         var passed: [Int32] = []
         var gates: [Int: Gate] = [:]
         var lanes: [Lane] = []
-        var (calls, bytes) = (0, 0)
+        var calls = 0
+        var bytes = 0
         /// Answered when there is room for more calls; nil if no caller waits for that.
         var room: PendingReply?
         var alarm = DeadlineAlarm()
@@ -64,7 +69,10 @@ final class ShardRouter: Sendable {
     private let ordersCalls: Bool
     private let state = Mutex(State())
 
-    init(_ links: any ShardLinks, flaw: ShardFlaw?) { (self.links, ordersCalls) = (links, flaw != .pipeline) }
+    init(_ links: any ShardLinks, flaw: ShardFlaw?) {
+        self.links = links
+        ordersCalls = flaw != .pipeline
+    }
 
     // MARK: - The owners of slots
 
@@ -209,7 +217,8 @@ final class ShardRouter: Sendable {
 
     /// Returns the calls of a lane's next batch, with the tickets to forget; nil if its task may end.
     private func takeBatch(for shard: Int, _ state: inout State) -> ([Routed], [Int64])? {
-        var (calls, bytes) = ([Routed](), 0)
+        var calls = [Routed]()
+        var bytes = 0
         while bytes < CallList.usualBytes, calls.count < state.lanes[shard].window.calls,
             let next = state.lanes[shard].waiting.popFirst()
         {
@@ -221,7 +230,8 @@ final class ShardRouter: Sendable {
             bytes += next.call.arguments.count + CallList.overhead
         }
         let fetched = exchange(&state.lanes[shard].fetched, with: [])
-        (state.lanes[shard].sent, state.lanes[shard].isSending) = (calls, !calls.isEmpty || !fetched.isEmpty)
+        state.lanes[shard].sent = calls
+        state.lanes[shard].isSending = !calls.isEmpty || !fetched.isEmpty
         return state.lanes[shard].isSending ? (calls, fetched) : nil
     }
 
@@ -257,14 +267,16 @@ final class ShardRouter: Sendable {
 
     private func note(_ outcomes: [ReplyOutcome], from shard: Int) {
         let (finished, startsPolling) = change { state in
-            var (finished, moved) = ([(routed: Routed, outcome: ReplyOutcome)](), [Routed]())
+            var finished = [(routed: Routed, outcome: ReplyOutcome)]()
+            var moved = [Routed]()
             finished.reserveCapacity(outcomes.count)
             state.lanes[shard].window.note(outcomes)
             for (routed, outcome) in zip(exchange(&state.lanes[shard].sent, with: []), outcomes) {
                 switch outcome.error.flatMap({ $0 as? Redirection }) {
                 case .postponed(let ticket): state.lanes[shard].postponed[ticket] = routed
                 case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
-                    (state.owners[routed.slot], routed.hops) = (Int16(owner), routed.hops + 1)
+                    state.owners[routed.slot] = Int16(owner)
+                    routed.hops = routed.hops + 1
                     moved.append(routed)
                 default: finished.append((routed, outcome))
                 }
@@ -353,7 +365,8 @@ final class ShardRouter: Sendable {
     private func expire() {
         let present = now()
         let late = state.withLock { state in
-            var (late, next) = ([(PendingReply, LockstepError)](), Int64.max)
+            var late = [(PendingReply, LockstepError)]()
+            var next = Int64.max
             func visit(_ routed: Routed, isSent: Bool, grace: Int64 = 0) {
                 guard !routed.reply.isAnswered, !routed.isDropped else { return }
                 let deadline = routed.deadline.deadline(after: grace)

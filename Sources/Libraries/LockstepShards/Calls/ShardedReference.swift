@@ -18,7 +18,8 @@ public struct ShardedReference<Target: ReplicatedActor>: Sendable, Hashable, Cod
     ///   - shards: The number of shards with which the actor was first hosted. A smaller number also works, and so does this one after a
     ///     resize: the shard that gets a call passes it on. A number that the actor never had lets calls wait.
     public init(_ id: GroupID, shards: Int = 1) {
-        (self.id, self.shards) = (id, min(max(shards, 1), ShardMap.shardsMax))
+        self.id = id
+        self.shards = min(max(shards, 1), ShardMap.shardsMax)
     }
 }
 

@@ -9,7 +9,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     var timeout: Int64
 
     init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, flaw: ShardFlaw? = nil) {
-        (self.id, self.groups, self.timeout) = (id, groups, timeout.nanoseconds)
+        self.id = id
+        self.groups = groups
+        self.timeout = timeout.nanoseconds
         router = ShardRouter(groups, flaw: flaw)
     }
 
@@ -154,7 +156,8 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         ask: nonisolated(nonsending) (Group<Replica>) async throws -> Result
     ) async throws -> Result {
         try keys.check()
-        let (slot, deadline) = (keys.firstSlot, now().deadline(after: timeout))
+        let slot = keys.firstSlot
+        let deadline = now().deadline(after: timeout)
         var shard = try await router.owner(of: slot, by: deadline)
         for _ in 0..<4 {
             do {
@@ -201,9 +204,12 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func queryAll<Result: Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Result] {
-        let (call, start, deadline) = (try EncodedCall(method, arguments), now(), now().deadline(after: timeout))
+        let call = try EncodedCall(method, arguments)
+        let start = now()
+        let deadline = now().deadline(after: timeout)
         let summary = try await groups.withControl(within: timeout) { try await $0.summary() }
-        var (wanted, results) = (summary.layout.slotsByShard, [Result]())
+        var wanted = summary.layout.slotsByShard
+        var results = [Result]()
         while true {
             let questions = wanted.sorted { $0.key < $1.key }
             let answers: [SlotQuery.Answer] = try await Self.concurrently(questions) { shard, slots in

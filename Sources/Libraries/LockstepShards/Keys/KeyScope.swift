@@ -28,7 +28,8 @@ final class KeyScope {
     /// Restricts this thread to some keys until ``end()``.
     @usableFromInline
     func begin(_ keys: NamedKeys) {
-        (self.keys, many) = (keys, keys.others.count > 16 ? Set(keys.others) : nil)
+        many = keys.others.count > 16 ? Set(keys.others) : nil
+        self.keys = keys
         pthread_setspecific(Self.current, Unmanaged.passUnretained(self).toOpaque())
     }
 

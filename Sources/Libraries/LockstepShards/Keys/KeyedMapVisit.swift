@@ -57,7 +57,9 @@ public struct KeyedMapVisit {
     var conflicting: [MapEntries] = []
 
     init(_ work: Work, _ chosen: [ClosedRange<UInt64>] = [], adding additions: [MapEntries] = []) {
-        (self.work, self.chosen, self.additions) = (work, chosen, additions)
+        self.work = work
+        self.chosen = chosen
+        self.additions = additions
     }
 
     init(_ work: Work, keys: [UInt64], adding additions: [MapEntries] = []) {
@@ -73,9 +75,8 @@ public struct KeyedMapVisit {
     public mutating func visit<Key, Value>(_ map: inout KeyedMap<Key, Value>, named name: String) {
         switch work {
         case .count:
-            (count, total) = (
-                count + chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }, total + map.entries.count
-            )
+            count = count + chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }
+            total = total + map.entries.count
         case .copy, .take, .remove: extract(from: &map.entries, named: name)
         case .show: show(in: &map.entries)
         case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
@@ -108,7 +109,8 @@ public struct KeyedMapVisit {
                     if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
                 } catch {
                     writer.truncate(to: start)
-                    (failure, rank) = (error, rank + 1)
+                    failure = error
+                    rank = rank + 1
                 }
             }
         }

@@ -20,7 +20,8 @@ struct SlotLayout: Codable, Sendable, Equatable {
     var hasOneRun: Bool { starts.count == 1 }
 
     private func run(of slot: Int) -> Int {
-        var (low, high) = (0, starts.count)
+        var low = 0
+        var high = starts.count
         while high - low > 1 {
             let middle = (low + high) / 2
             if starts[middle] <= slot { low = middle } else { high = middle }

@@ -38,7 +38,8 @@ package struct ShardControl: Sendable {
 
     /// Returns the map's state as soon as the shards have begun, and are known to agree.
     func summary() async throws -> ShardMap.Summary {
-        let (deadline, start) = (timeout.deadline, now())
+        let deadline = timeout.deadline
+        let start = now()
         while true {
             let summary = try await map.summary()
             if let reason = summary.halt { throw LockstepError.inconsistent(map.group.id, reason) }
@@ -95,7 +96,8 @@ package struct ShardControl: Sendable {
 
     /// Returns a complete survey that has begun after this call.
     private func survey(consequence: String = "Nothing was changed") async throws -> ShardMap.Progress {
-        let (deadline, start) = (timeout.deadline, now())
+        let deadline = timeout.deadline
+        let start = now()
         while try await map.groupCount() == 0, now() < deadline { try await pause(since: start) }
         let earlier = try await map.reports().number
         var progress: ShardMap.Progress

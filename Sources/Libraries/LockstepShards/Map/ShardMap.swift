@@ -58,7 +58,9 @@ distributed actor ShardMap {
     /// Assigns the slots, unless that was done before.
     distributed func begin(shards count: Int) throws {
         guard epoch == 0 else { return }
-        (state.count, state.groupCount, state.layout) = (count, count, SlotLayout(shards: count))
+        state.count = count
+        state.groupCount = count
+        state.layout = SlotLayout(shards: count)
         try beginEpoch()
     }
 
@@ -73,7 +75,11 @@ distributed actor ShardMap {
     @Query distributed func groupCount() -> Int { state.groupCount }
 
     private func beginEpoch() throws {
-        (epoch, sent, orders, state.halt, checkedHistory) = (epoch + 1, [], [], nil, context.history)
+        epoch = epoch + 1
+        sent = []
+        orders = []
+        state.halt = nil
+        checkedHistory = context.history
         try beginNewShards()
     }
 
@@ -102,7 +108,8 @@ distributed actor ShardMap {
             throw LockstepError(
                 .notExecuted, "\"\(id)\" is being resized to \(state.count) shards. Wait until that is complete.")
         }
-        (state.count, state.groupCount) = (count, max(count, state.groupCount))
+        state.groupCount = max(count, state.groupCount)
+        state.count = count
         try beginNewShards()
         let moves = state.layout.moves(toShards: count)
         // All sources move at once, and together leave each member about 2 milliseconds between two parts.
@@ -154,7 +161,8 @@ distributed actor ShardMap {
     distributed func note(_ report: ShardReport) throws {
         guard report.survey == survey.number, !isOutdated else { return }
         survey.reports[report.shard] = report
-        let (claimed, assigned) = (RangeSet(report.slots), state.layout.slots(of: report.shard))
+        let claimed = RangeSet(report.slots)
+        let assigned = state.layout.slots(of: report.shard)
         if let slot = claimed.symmetricDifference(assigned).subtracting(RangeSet(survey.moving)).ranges.first?
             .lowerBound
         {

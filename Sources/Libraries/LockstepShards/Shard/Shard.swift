@@ -74,7 +74,8 @@ public final class Shard {
         // The compiler would add a check of the executor to a closure.
         func attach(_ actor: isolated Actor) {
             let shard = Actor.Sharded.shardOf(actor)
-            (shard.place, shard.tuning) = ((family, index), tuning)
+            shard.place = (family, index)
+            shard.tuning = tuning
             shard.keyedMaps = Actor.Sharded.keyedMaps
             shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
             actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))
@@ -220,7 +221,8 @@ public final class Shard {
     /// Takes the state that was read, after the actor has taken its own.
     public func restore<Actor: ReplicatedActor>(_ saved: Saved, in actor: isolated Actor)
     where Actor.Sharded: ShardedHandle<Actor> {
-        (state, outcomes) = (saved.state, saved.outcomes)
+        state = saved.state
+        outcomes = saved.outcomes
         update(of: actor)?.protectMaps()
     }
 }

@@ -11,7 +11,8 @@ extension ShardUpdate {
     ///
     /// A task is told if the first slot has moved, and calls again. A timer and another group cannot, so their calls are passed on.
     func accept(_ call: EncodedCall, _ keys: [UInt64]) throws -> Redirection {
-        var (caller, ticket) = (Errand.Caller.timer, 0 as Int64)
+        var caller = Errand.Caller.timer
+        var ticket = 0 as Int64
         switch system.origin {
         case .timer: break
         case .group(let address): caller = .group(address)
@@ -28,7 +29,8 @@ extension ShardUpdate {
             }
             // With the time in it, a ticket is not used again after a restore.
             ticket = max(shard.state.lastTicket + 1, system.context.now.nanoseconds)
-            (shard.state.lastTicket, caller) = (ticket, .ticket(shard: index, number: ticket))
+            shard.state.lastTicket = ticket
+            caller = .ticket(shard: index, number: ticket)
         }
         let isReversed = flaw == .anyOrder && system.context.version.isMultiple(of: 2)
         let errand = Errand(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
@@ -142,7 +144,8 @@ extension ShardUpdate {
     }
 
     private func finish(_ errand: Errand, with outcome: EncodedOutcome, _ released: inout Deque<Int>) throws {
-        var (loans, companion) = (errand.borrowed[...], nil as Loan?)
+        var loans = errand.borrowed[...]
+        var companion = nil as Loan?
         if case .ticket(let entry, _) = errand.caller, entry != index, let first = loans.first,
             shard.state.pointers[first.slot] == entry
         {
@@ -159,7 +162,8 @@ extension ShardUpdate {
 
     /// Sends borrowed entries after their slot, or puts them into it. They pass the calls that wait for the slot.
     private func giveBack(_ loan: Loan, _ released: inout Deque<Int>) throws {
-        let (slot, owner) = (loan.slot, shard.state.pointers[loan.slot])
+        let slot = loan.slot
+        let owner = shard.state.pointers[loan.slot]
         if flaw == .backToLender, owner != index, shard.state.orders.contains(where: { $0.to == owner }) { return }
         guard owner == index else { return try send(.back(loan), to: owner) }
         guard shard.state.holds[slot]?.isArriving != true else {

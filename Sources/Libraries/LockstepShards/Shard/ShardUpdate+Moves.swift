@@ -62,9 +62,8 @@ extension ShardUpdate {
         guard let order = shard.state.orders.first, !order.slots.isEmpty, shard.state.leaving == nil else {
             return try sendNextPart()
         }
-        let (epoch, due) = (
-            try WireWriter.bytes(of: shard.state.epoch), system.context.now + .microseconds(order.pause)
-        )
+        let epoch = try WireWriter.bytes(of: shard.state.epoch)
+        let due = system.context.now + .microseconds(order.pause)
         // A shard that has no room for another timer goes on at once.
         let timer = try? Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
         if timer == nil { try sendNextPart() }

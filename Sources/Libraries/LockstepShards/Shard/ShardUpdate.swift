@@ -179,7 +179,8 @@ struct ShardUpdate {
         let known = Set(shard.state.sent.keys).union(shard.state.received.keys).subtracting([ShardMessage.map]).sorted()
         // Shards that disagree may be in different epochs, and then do not answer each other.
         let peers = shard.state.halt == nil ? known : []
-        (shard.state.survey, shard.state.pongsAwaited) = (number, peers.count + 1)
+        shard.state.survey = number
+        shard.state.pongsAwaited = peers.count + 1
         for peer in peers {
             try send(.ping(survey: number, received: shard.state.received[peer, default: 0]), to: peer)
         }

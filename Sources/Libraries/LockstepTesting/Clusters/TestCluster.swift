@@ -72,7 +72,9 @@ public final class TestCluster: Sendable {
         let addresses = configurations.indices.map { NodeAddress(host, port: 7400 + $0) }
         for (place, address) in addresses.enumerated() {
             var configuration = configurations[place]
-            (configuration.fabric, configuration.listen, configuration.seeds) = (.tcp(.plaintext), address, addresses)
+            configuration.fabric = .tcp(.plaintext)
+            configuration.listen = address
+            configuration.seeds = addresses
             configuration.dataDirectory = folder.map { "\($0.path)/\(configuration.name)" }
             configuration.testHooks = TestHooks(
                 clockAdvance: { [clock] in clock.advance.load(ordering: .relaxed) },
@@ -80,7 +82,8 @@ public final class TestCluster: Sendable {
             configure(&configuration)
             configurations[place] = configuration
         }
-        (self.configurations, self.logger) = (configurations, logger)
+        self.configurations = configurations
+        self.logger = logger
         state = Mutex(State(folder: folder))
     }
 
@@ -202,7 +205,8 @@ public final class TestCluster: Sendable {
         if let name = running.map(\.configuration.name).first(where: names.contains) {
             throw TestClusterError("The node \"\(name)\" is running. End it with `crash` first.")
         }
-        let (starting, count) = (try Set(names).map(configuration), configurations.count)
+        let starting = try Set(names).map(configuration)
+        let count = configurations.count
         guard 2 * (running.count + starting.count) > count else {
             throw TestClusterError(
                 "Only \(running.count + starting.count) of \(count) nodes would run. Start a majority in one call.")
@@ -285,7 +289,8 @@ public final class TestCluster: Sendable {
             throw TestClusterError("The clock cannot advance by \(duration). It moves forward, by 100 years at most.")
         }
         try await waitForGroups()
-        var (rest, failingEffects) = (duration, 0)
+        var rest = duration
+        var failingEffects = 0
         while true {
             let next = try await finishDueWork(apartFrom: &failingEffects)
             guard rest > .zero else { return }
@@ -300,7 +305,8 @@ public final class TestCluster: Sendable {
     /// - Parameter failingEffects: The number of effects that have stayed for `failureTimeout`, and are not waited for again.
     private func finishDueWork(apartFrom failingEffects: inout Int) async throws -> Duration? {
         let patience = ContinuousClock.now + configurations[0].failureTimeout
-        var (next, quietLooks) = (Duration?.none, 0)
+        var next = Duration?.none
+        var quietLooks = 0
         let isQuiet = try await wait(upTo: configurations[0].callTimeout) {
             let work = try await concurrentMap(majority) { await $0.followTestClock() }
             let effects = work.map(\.effects).max() ?? 0

@@ -69,7 +69,9 @@ extension Node {
         restoringOneIn: Int = 0, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle {
         var options = GroupOptions()
-        (options.auditInterval, options.auditsAll, options.restoresOneIn) = (1, true, restoringOneIn)
+        options.auditInterval = 1
+        options.auditsAll = true
+        options.restoresOneIn = restoringOneIn
         options.onDivergence = .report
         return try await host("determinism", options: options, performing: { _, _ in }, make)
     }
@@ -80,7 +82,8 @@ private func compare<Replica: ReplicatedActor>(
     _ steady: Group<Replica>, with member: String, _ readStatus: () async throws -> GroupStatus?
 ) async throws {
     let deadline = ContinuousClock.now + .seconds(30)
-    var (expected, status) = (try await steady.status(hashingState: true), try await readStatus())
+    var expected = try await steady.status(hashingState: true)
+    var status = try await readStatus()
     // Timers and effects may go on meanwhile, and the report that names a difference may still be on its way.
     while expected.divergence == nil, status?.updates != expected.updates || status?.stateHash != expected.stateHash {
         if expected.updates == 0, status?.updates == 0 {
@@ -102,7 +105,8 @@ private func compare<Replica: ReplicatedActor>(
 extension DeterminismError {
     fileprivate init(_ divergence: Divergence) {
         let parts = divergence.properties.map { $0 == Divergence.results ? "the result" : "\"\($0)\"" }
-        let (first, last) = (divergence.versions.lowerBound, divergence.versions.upperBound)
+        let first = divergence.versions.lowerBound
+        let last = divergence.versions.upperBound
         let update = first == last ? "update \(last)" : "one of the updates \(first) to \(last)"
         let advice =
             divergence.member == "b"

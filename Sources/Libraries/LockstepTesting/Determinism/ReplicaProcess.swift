@@ -103,7 +103,8 @@ extension PortableClosure {
 /// The entry of the second process of `checkDeterminism`. A program does not call this function.
 @_cdecl("lockstep_serve_replica")
 public func lockstepServeReplica(_ order: UnsafePointer<CChar>) {
-    let (order, ended) = (String(cString: order), DispatchSemaphore(value: 0))
+    let order = String(cString: order)
+    let ended = DispatchSemaphore(value: 0)
     Task.detached {
         do { try await ReplicaProcess.serve(order) } catch {
             _ = write(STDERR_FILENO, "\(error)", "\(error)".utf8.count)

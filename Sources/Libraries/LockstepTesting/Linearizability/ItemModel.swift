@@ -13,7 +13,10 @@ public struct ItemModel: SequentialModel {
         public let action: Action
 
         /// Makes an input.
-        public init(_ action: Action, _ item: UInt64) { (self.action, self.item) = (action, item) }
+        public init(_ action: Action, _ item: UInt64) {
+            self.action = action
+            self.item = item
+        }
     }
 
     /// An action on an item. Clients are identified by number.

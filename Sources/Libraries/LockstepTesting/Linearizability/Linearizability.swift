@@ -70,7 +70,9 @@ private struct LinearizationSearch<Model: SequentialModel> {
     }
 
     init(_ operations: [HistoryOperation<Model.Input, Model.Output>], _ model: Model) {
-        (self.model, self.operations, state) = (model, operations, model.initial)
+        self.operations = operations
+        state = model.initial
+        self.model = model
         let count = operations.count
         head = 2 * count
         let ends = operations.indices.filter { operations[$0].output != nil }.map { $0 + count }
@@ -83,10 +85,12 @@ private struct LinearizationSearch<Model: SequentialModel> {
         previous = next
         var last = head
         for event in order {
-            (next[last], previous[event]) = (event, last)
+            next[last] = event
+            previous[event] = last
             last = event
         }
-        (next[last], previous[head]) = (head, last)
+        next[last] = head
+        previous[head] = last
         isPlaced = Array(repeating: 0, count: (count + 63) / 64)
         twins = Array(repeating: nil, count: count)
         var latest: [Model.Input: Int] = [:]
@@ -113,7 +117,8 @@ private struct LinearizationSearch<Model: SequentialModel> {
 
     /// Gives an operation the next place; false if that is impossible, or was tried before.
     private mutating func place(_ operation: Int) -> Bool {
-        let (input, output) = (operations[operation].input, operations[operation].output)
+        let input = operations[operation].input
+        let output = operations[operation].output
         if let twin = twins[operation], !hasPlace(twin) { return false }
         guard let after = model.step(state, input, output), output != nil || after != state else { return false }
         isPlaced[operation / 64] |= 1 << UInt64(operation % 64)

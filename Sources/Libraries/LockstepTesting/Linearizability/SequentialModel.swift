@@ -40,6 +40,8 @@ public struct HistoryOperation<Input: Sendable, Output: Sendable>: Sendable {
 
     /// Makes an operation, such as one that was read from a log.
     public init(_ input: Input, _ output: Output?, at time: ClosedRange<UInt64>) {
-        (self.input, self.output, self.time) = (input, output, output == nil ? time.lowerBound...UInt64.max : time)
+        self.input = input
+        self.time = output == nil ? time.lowerBound...UInt64.max : time
+        self.output = output
     }
 }

@@ -28,7 +28,10 @@ public struct VersionedModel: SequentialModel {
         public let version: UInt64?
 
         /// Makes an output.
-        public init(value: UInt64, version: UInt64?) { (self.value, self.version) = (value, version) }
+        public init(value: UInt64, version: UInt64?) {
+            self.value = value
+            self.version = version
+        }
     }
 
     /// The value of a key.

@@ -55,7 +55,8 @@ struct NodeCertificateCommand: ParsableCommand {
                 """)
         }
         for name in names {
-            let (node, folder) = (NodeIdentity(cluster: cluster, name: name), "\(out)/\(name)")
+            let node = NodeIdentity(cluster: cluster, name: name)
+            let folder = "\(out)/\(name)"
             if renew {
                 try signer.renewNode(node, in: folder, valid: term)
             } else {

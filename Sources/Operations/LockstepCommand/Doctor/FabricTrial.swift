@@ -49,10 +49,14 @@ enum FabricTrial: String, CaseIterable {
         return try ["a", "b"].enumerated().map { number, name in
             var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: 2)
             // Long timeouts, so that a slow host is not mistaken for a broken fabric. RDMA locks the region in memory.
-            (configuration.failureTimeout, configuration.joinTimeout) = (.seconds(10), .seconds(20))
-            (configuration.key, configuration.ringBytes, configuration.regionBytes) = (key, 1 << 16, 4 << 20)
+            configuration.failureTimeout = .seconds(10)
+            configuration.joinTimeout = .seconds(20)
+            configuration.key = key
+            configuration.ringBytes = 1 << 16
+            configuration.regionBytes = 4 << 20
             guard self != .sharedMemory else { return configuration }
-            (configuration.listen, configuration.seeds) = (number == 0 ? seed : NodeAddress(seed.host, port: 0), [seed])
+            configuration.listen = number == 0 ? seed : NodeAddress(seed.host, port: 0)
+            configuration.seeds = [seed]
             configuration.fabric = .tcp(.plaintext)
             if let folder, let authority {
                 try authority.makeNode(NodeIdentity(cluster: cluster, name: name), in: "\(folder)/\(name)", valid: term)
@@ -76,7 +80,8 @@ enum FabricTrial: String, CaseIterable {
         }
         // The second node has all earlier messages once it has delivered one of its own.
         try await groups[1].send(byteCount: messageBytes) { _ in }
-        let (received, sent) = (try await groups[1].read { $0.bytes }, (messageCount + 1) * messageBytes)
+        let received = try await groups[1].read { $0.bytes }
+        let sent = (messageCount + 1) * messageBytes
         guard received == sent else { throw ProgramFailure("\(received) of \(sent) bytes have arrived.") }
         return UInt64(times.sorted()[messageCount / 2] / .nanoseconds(1))
     }

@@ -21,7 +21,8 @@ extension Finding {
 
     /// - Parameter type: The number of the file system in `linux/magic.h`.
     static func fileSystem(_ type: Int64, of path: String) -> Finding {
-        let (subject, fix) = ("The data directory \"\(path)\"", "Move it to a local disk with ext4 or XFS.")
+        let subject = "The data directory \"\(path)\""
+        let fix = "Move it to a local disk with ext4 or XFS."
         return switch type {
         case 0xEF53: .good("\(subject) is on ext4, ext3 or ext2.")
         case 0x5846_5342: .good("\(subject) is on XFS.")

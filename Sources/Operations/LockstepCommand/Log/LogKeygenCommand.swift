@@ -17,7 +17,8 @@ struct LogKeygenCommand: ParsableCommand {
     func validate() throws { try ValidationError.check(nodeName: name) }
 
     func run() throws {
-        let (key, path) = (try SignerKey(name: name), "\(out)/\(name)")
+        let key = try SignerKey(name: name)
+        let path = "\(out)/\(name)"
         try CredentialFile.makeFolder(out)
         try CredentialFile("\(path).key").write(key.text + "\n", isSecret: true)
         try CredentialFile("\(path).pub").write(key.verifier.text + "\n")

@@ -49,7 +49,8 @@ struct LogRecoverCommand: ParsableCommand {
     /// Marks the directory of a stopped node. Any other voter may be missing at its next start.
     private func recover(_ names: [String], in store: LogStore) throws {
         defer { store.close() }
-        let (node, identity) = (store.manifest.owner.node, store.manifest.identity)
+        let node = store.manifest.owner.node
+        let identity = store.manifest.identity
         let groups = try names.map { name -> Group in
             var reader = store.reader(of: name)
             _ = try reader.verify()

@@ -77,7 +77,8 @@ struct LogReplayCommand: AsyncParsableCommand {
     /// Starts the program, and waits until it hosts the group.
     private func start() async throws -> ChildProcess {
         var replay = LogReplay(of: GroupID(group), in: directories, until: until)
-        (replay.from, replay.comparisonInterval) = (from, every)
+        replay.from = from
+        replay.comparisonInterval = every
         do {
             let child = try ChildProcess("/usr/bin/env", [replay.environmentEntry] + program)
             _ = try await child.line(within: startTimeout) { $0.hasSuffix(LogReplay.firstLine) }

@@ -36,7 +36,8 @@ struct LogVerifyCommand: ParsableCommand {
     func run() throws {
         let texts = try keys.flatMap { try CredentialFile($0).read().split(whereSeparator: \.isNewline) }
         let verifiers = try texts.map { try VerifierKey(String($0)) }
-        var (worst, readable) = (Grade.intact.rawValue, [String]())
+        var worst = Grade.intact.rawValue
+        var readable = [String]()
         func report(_ check: () throws -> [Line]) -> Bool {
             let lines = catching { try LogCommand.retrying(check) { !$0.contains { $0.grade == .damaged } } }
             for line in lines {
@@ -93,7 +94,8 @@ struct LogVerifyCommand: ParsableCommand {
     private func compare(_ path: String, _ otherPath: String) throws -> [Line] {
         let stores = try (LogCommand.open(path), LogCommand.open(otherPath))
         return try groups(in: stores.0).compactMap { name -> Line? in
-            let (one, other) = (stores.0.reader(of: name), stores.1.reader(of: name))
+            let one = stores.0.reader(of: name)
+            let other = stores.1.reader(of: name)
             let origins = Set([one, other].map(\.history.stored.vote.origin))
             let subject = "\(path) and \(otherPath), \"\(name)\":"
             guard !origins.contains(0) else { return nil }

@@ -12,9 +12,8 @@ struct PythonModule {
         let result: String
 
         func definition(isAsync: Bool, summary: String) -> String {
-            let (heading, arguments) = (
-                parameters.map { ", \($0): \($1)" }.joined(), parameters.map { ", \($0.name)" }.joined()
-            )
+            let heading = parameters.map { ", \($0): \($1)" }.joined()
+            let arguments = parameters.map { ", \($0.name)" }.joined()
             return """
                     \(isAsync ? "async " : "")def \(name)(self\(heading)) -> \(result):
                         \"""\(summary)\"""
@@ -59,7 +58,8 @@ struct PythonModule {
     }
 
     private mutating func add(_ actor: HostedActor) throws {
-        let (schema, type) = (actor.schema, actor.schema.type.capitalizedWords)
+        let schema = actor.schema
+        let type = actor.schema.type.capitalizedWords
         let name = types.names.take(type, actor.group.capitalizedWords + type)
         let constant = types.names.take("_" + name.snakeCased.uppercased())
         let change = schema.change.map { types.annotation(of: $0, in: schema) } ?? "None"

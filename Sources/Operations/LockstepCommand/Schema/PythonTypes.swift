@@ -120,7 +120,8 @@ struct PythonTypes {
         // Only the last fields can have defaults.
         let required = annotations.lastIndex { !$0.hasSuffix("| None") } ?? -1
         let lines = zip(fields, annotations).enumerated().map { index, pair in
-            let (name, attribute) = (pair.0.name, attributes.take(pair.0.name.snakeCased))
+            let name = pair.0.name
+            let attribute = attributes.take(pair.0.name.snakeCased)
             let annotation = attribute == name ? pair.1 : "Annotated[\(pair.1), wire.Name(\(name.pythonLiteral))]"
             return "\n    \(attribute): \(annotation)\(index > required ? " = None" : "")"
         }
@@ -158,7 +159,8 @@ extension TypeShape {
 extension ActorSchema {
     /// Returns some types, and all types inside them.
     func closure(of roots: [String]) -> Set<String> {
-        var (found, waiting) = (Set<String>(), roots)
+        var found = Set<String>()
+        var waiting = roots
         while let type = waiting.popLast() {
             if found.insert(type).inserted { waiting += types[type]?.innerTypes ?? [] }
         }

@@ -32,7 +32,8 @@ struct LocalStore {
             throw ProgramFailure(
                 "\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
         }
-        (self.command, self.count) = (command, count)
+        self.command = command
+        self.count = count
         cluster = command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
     }
 
@@ -69,7 +70,10 @@ struct LocalStore {
 
     /// Starts a node when its time has come, passes on its output, and notices its end.
     private func tend(_ child: inout Child, _ index: Int) throws {
-        if let start = child.start, start <= .now { (child.process, child.start) = (try self.start(index), nil) }
+        if let start = child.start, start <= .now {
+            child.process = try self.start(index)
+            child.start = nil
+        }
         let status = child.process?.status
         for line in child.process?.newLines() ?? [] {
             child.wasReady = child.wasReady || line.contains(Self.readyText)

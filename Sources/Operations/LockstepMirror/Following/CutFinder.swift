@@ -57,12 +57,18 @@ struct CutFinder {
     /// Begins to follow a group anew, with a log that ends at an index and a time.
     mutating func begin(_ group: String, at index: UInt64, time: Int64, cut: UInt64, least: UInt64) {
         logs[group] = Log(times: [(index, time)], cut: cut, least: least)
-        (received[group], probes) = (index, [])
+        received[group] = index
+        probes = []
     }
 
     /// Forgets a deleted group. Its last entries will never come, and may be the causes of others. So the cut stays until it can pass
     /// the ends of the next probe, which must be read after the deletion.
-    mutating func remove(_ group: String) { (logs[group], received[group], probes, bound) = (nil, nil, [], [:]) }
+    mutating func remove(_ group: String) {
+        logs[group] = nil
+        received[group] = nil
+        probes = []
+        bound = [:]
+    }
 
     /// True if the cut has not passed the last deletion yet.
     var awaitsDeletion: Bool { bound != nil }
@@ -80,7 +86,8 @@ struct CutFinder {
             log.times.append(entry)
         }
         log.times.removeFirst(max(0, log.times.count - timesMax))
-        (logs[group], received[group]) = (log, log.times.last?.index)
+        logs[group] = log
+        received[group] = log.times.last?.index
     }
 
     mutating func add(_ probe: Probe) {
@@ -103,7 +110,8 @@ struct CutFinder {
                 for (group, index) in cut {
                     guard var log = logs.removeValue(forKey: group) else { continue }
                     log.times.removeFirst(max(0, log.count { $0.index <= index } - 1))
-                    (log.cut, moved[group]) = (index, index)
+                    log.cut = index
+                    moved[group] = index
                     logs[group] = log
                 }
             }
@@ -113,7 +121,8 @@ struct CutFinder {
     }
 
     private func evaluate(_ probe: Probe) -> Outcome {
-        var (limit, isPending) = (Int64.max, false)
+        var limit = Int64.max
+        var isPending = false
         for (group, end) in probe.ends {
             guard let log = logs[group], let base = probe.base[group], base >= max(log.times[0].index, log.least) else {
                 return .useless

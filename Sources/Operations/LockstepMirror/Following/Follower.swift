@@ -9,7 +9,8 @@ final class Follower {
         let link: Link<MemberMessage, MirrorMessage>
         let address: ChannelAddress
         var leaseLink: Link<MemberMessage, MirrorMessage>?
-        var (isWelcome, isBound) = (false, false)
+        var isWelcome = false
+        var isBound = false
         /// The pause that the member was asked for, and the first round after it has confirmed a pause.
         var isToPause = false
         var pausedRound: UInt64?
@@ -27,7 +28,9 @@ final class Follower {
         var hasEnded: Bool?
 
         init(_ name: String, at address: ChannelAddress, _ link: Link<MemberMessage, MirrorMessage>) {
-            (self.name, self.address, self.link) = (name, address, link)
+            self.name = name
+            self.address = address
+            self.link = link
         }
 
         var isCurrent: Bool { report?.isCurrent == true }
@@ -46,7 +49,10 @@ final class Follower {
         var wantsSnapshot = false
 
         init(_ stream: Stream, of group: String, origin: UInt64, from member: Member) {
-            (self.stream, self.group, self.origin, self.member) = (stream, group, origin, member)
+            self.stream = stream
+            self.group = group
+            self.origin = origin
+            self.member = member
         }
     }
 
@@ -136,7 +142,10 @@ final class Follower {
         meter.note(logs.finder)
         if exchange(&hasNewReport, with: false), !isSuperseding { chooseSources() }
         if now() >= tickAt, !isSuperseding { try tick() }
-        if isSuperseding { (pollAt, tickAt) = (now() + Pace.tick, now() + Pace.tick) }
+        if isSuperseding {
+            pollAt = now() + Pace.tick
+            tickAt = now() + Pace.tick
+        }
         flushLinks()
     }
 
@@ -176,7 +185,8 @@ final class Follower {
             member.leaseLink = member.leaseLink ?? channels.open(to: member.address).map { Link($0, of: channels) }
         }
         if !hosts.isEmpty, unconnected.isEmpty {
-            (directory.record.isAttached, directory.record.addresses) = (true, hosts.compactMap(\.address))
+            directory.record.isAttached = true
+            directory.record.addresses = hosts.compactMap(\.address)
             directory.record.policies = directory.record.policies.filter { name, _ in hosts.contains { $0.name == name }
             }
         }
@@ -217,7 +227,8 @@ final class Follower {
         lastRound += 1
         rounds.append((lastRound, now(), logs.finder.received))
         if rounds.count > Self.roundsMax { rounds.removeFirst() }
-        let (lag, serving) = (lag, Set(sources.values.map { ObjectIdentifier($0.member) }))
+        let lag = lag
+        let serving = Set(sources.values.map { ObjectIdentifier($0.member) })
         for member in members.values where member.isWelcome && member.link.hasRoom {
             let isDue = serving.contains(ObjectIdentifier(member)) || now() >= member.poll.time + Pace.tick / 2
             guard isDue else { continue }
@@ -248,7 +259,10 @@ final class Follower {
     private func receive(_ message: MemberMessage, from member: Member) throws {
         switch message {
         case .welcome(let policy, let promotions, let isBound):
-            (member.isWelcome, member.isBound, flaw, tickAt) = (true, isBound, nil, 0)
+            member.isWelcome = true
+            member.isBound = isBound
+            flaw = nil
+            tickAt = 0
             directory.record.policies[member.name] = policy
             if isBound || logs.groups.isEmpty {
                 directory.record.promotions = max(directory.record.promotions, promotions)
@@ -263,7 +277,9 @@ final class Follower {
         case .begin(let stream, let position, let outline):
             guard let source = streams[stream] else { return }
             try logs.begin(source.group, origin: source.origin, at: position, of: outline)
-            (rounds, source.wantsSnapshot, tickAt) = ([], false, 0)
+            rounds = []
+            source.wantsSnapshot = false
+            tickAt = 0
         case .metadata(let stream, let bytes):
             if let source = streams[stream], !logs.adopt(bytes, of: source.group) { end(source) }
         case .record(let stream, let start, let end, let bytes):
@@ -309,7 +325,8 @@ final class Follower {
             if let source = sources[history.group], source.origin == history.origin { end(source) }
             guard logs.origin(of: history.group) == history.origin else { continue }
             try logs.remove(history.group)
-            (probedRound, hasMatched) = (lastRound, true)
+            probedRound = lastRound
+            hasMatched = true
         }
         for case (let group, .held(let origin, _)) in report.changed
         where logs.origin(of: group) ?? origin != origin
@@ -374,13 +391,17 @@ final class Follower {
             sources[group].map(end)
             lastStream += 1
             let source = Source(lastStream, of: group, origin: origin, from: member)
-            (sources[group], streams[lastStream], avoided[group], awaited[group]) = (source, source, nil, nil)
+            sources[group] = source
+            streams[lastStream] = source
+            avoided[group] = nil
+            awaited[group] = nil
             member.outbox.append(.follow(lastStream, group: group, logs.history(of: group)?.outline))
         }
     }
 
     private func end(_ source: Source) {
-        (sources[source.group], streams[source.stream]) = (nil, nil)
+        sources[source.group] = nil
+        streams[source.stream] = nil
         source.member.outbox.append(.unfollow(source.stream))
     }
 
@@ -392,7 +413,9 @@ final class Follower {
 
     /// Gives the cut a probe, if the sources of all groups have answered a poll that has had no probe.
     private func probe(after member: Member) {
-        var (ends, oldest, isOnlySource) = ([String: UInt64](), member, true)
+        var ends = [String: UInt64]()
+        var oldest = member
+        var isOnlySource = true
         for group in expected {
             guard let source = sources[group], let holding = source.member.holding(of: group),
                 holding.origin == logs.origin(of: group)
@@ -478,7 +501,8 @@ final class Follower {
     /// Tells the paused members to end for good. Returns true if all of them have done so in the view of a reading, so that no other node
     /// has answered a call. The members leave when this follower is released, which closes its connections.
     func supersede(after reading: LagMeter.Reading) throws -> Bool {
-        let (ending, deadline) = (reading.hosts.compactMap { members[$0] }, now() + Pace.silenceMax)
+        let ending = reading.hosts.compactMap { members[$0] }
+        let deadline = now() + Pace.silenceMax
         isSuperseding = true
         for member in ending { member.outbox.append(.supersede(view: reading.view)) }
         flushLinks()

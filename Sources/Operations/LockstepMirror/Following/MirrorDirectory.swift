@@ -129,7 +129,8 @@ final class MirrorDirectory {
                 for change in changes { change(&manifest) }
                 manifest.mirroring = bytes
             }
-            (changes, savedRecord) = ([], record)
+            changes = []
+            savedRecord = record
         }
         try flushRecords()
     }

@@ -131,7 +131,8 @@ final class MirroredLogs {
     func endLayer(of group: String) throws -> Bool {
         guard var (progress, files) = logs[group]?.incoming, let top = files.last else { return false }
         try top.finish()
-        (progress.layers, progress.frames) = (progress.layers + 1, 0)
+        progress.layers = progress.layers + 1
+        progress.frames = 0
         guard progress.layers >= progress.snapshot.layers.count else {
             files.append(try directory.store.makeSnapshot(at: top.snapshot.position, over: top.snapshot.layers))
             logs[group]?.incoming = (progress, files)

@@ -20,7 +20,9 @@ final class Scrubber: Sendable {
         let (isDue, damaged) = state.withLock { ($0.dueAt ?? .max <= now(), exchange(&$0.damaged, with: [:])) }
         guard isDue else { return damaged }
         state.withLock { $0.dueAt = nil }
-        let (store, groups, start) = (directory.store, Array(directory.groups.keys), now())
+        let store = directory.store
+        let groups = Array(directory.groups.keys)
+        let start = now()
         // If no thread can start, the pass is due again after a pause.
         let thread = try? BlockingThread(name: "lockstep-scrub") { [self] in
             for group in groups {

@@ -13,7 +13,10 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     private var unsent: Deque<ArraySlice<UInt8>> = []
     private var received: [UInt8] = []
 
-    init(_ channel: UInt64, of channels: any Transport) { (self.channel, self.channels) = (channel, channels) }
+    init(_ channel: UInt64, of channels: any Transport) {
+        self.channel = channel
+        self.channels = channels
+    }
 
     /// True if no message waits for room.
     var hasRoom: Bool { unsent.isEmpty && channels.hasRoom(channel) }

@@ -18,10 +18,13 @@ final class LogShipper {
         /// The least index of the snapshot that the mirror waits for.
         var wantedSnapshot: UInt64?
         var progress: SnapshotProgress?
-        var (isQueued, readsDisk) = (false, false)
+        var isQueued = false
+        var readsDisk = false
 
         init(_ group: String, _ log: HeldLog, at index: UInt64) {
-            (self.group, self.log, self.index) = (group, log, index)
+            self.group = group
+            self.log = log
+            self.index = index
         }
 
         deinit { log.observe(nil) }
@@ -94,7 +97,9 @@ final class LogShipper {
         let continued = outline.flatMap { $0.end.index >= first.position.index ? $0.end : nil }
         if continued == nil { notices.append(.begin(stream, last.position, history.outline)) }
         let cursor = Cursor(group, log, at: (continued ?? last.position).index)
-        (cursors[stream], cursor.metadata, cursor.readsDisk) = (cursor, history.metadata, cursor.index < log.committed)
+        cursors[stream] = cursor
+        cursor.readsDisk = cursor.index < log.committed
+        cursor.metadata = history.metadata
         notices.append(.metadata(stream, history.metadata))
         recent.open(stream)
         log.observe { [recent] in recent.append($0, to: stream) }
@@ -123,7 +128,8 @@ final class LogShipper {
 
     /// Returns the next messages. Entries and a snapshot share the link, so that neither waits for the other.
     func nextBatch() -> [MemberMessage] {
-        var (batch, bytes) = (exchange(&notices, with: []), 0)
+        var batch = exchange(&notices, with: [])
+        var bytes = 0
         let groups = node.manifest.groups
         for _ in queue.indices where bytes < Self.batchBytes {
             guard let stream = queue.popFirst(), let cursor = cursors[stream] else { continue }
@@ -145,10 +151,12 @@ final class LogShipper {
     }
 
     private func nextRecords(of stream: Stream, _ cursor: Cursor) throws -> [LogRecord] {
-        var (records, bytes) = ([LogRecord](), 0)
+        var records = [LogRecord]()
+        var bytes = 0
         func add(_ record: LogRecord) {
             if records.isEmpty || !records[records.count - 1].join(record) { records.append(record) }
-            (cursor.index, bytes) = (record.end.index, bytes + record.bytes.count)
+            bytes = bytes + record.bytes.count
+            cursor.index = record.end.index
         }
         while bytes < Self.batchBytes,
             let record = recent.take(from: stream, after: cursor.index, upTo: cursor.log.committed)
@@ -176,7 +184,8 @@ final class LogShipper {
     }
 
     private func nextFrames() -> [MemberMessage] {
-        var (messages, bytes) = ([MemberMessage](), 0)
+        var messages = [MemberMessage]()
+        var bytes = 0
         while bytes < Self.snapshotBytes {
             if snapshot == nil { messages += beginSnapshot() }
             guard var outgoing = snapshot else { break }

@@ -11,7 +11,9 @@ final class MirrorFeed {
         struct Contact {
             var isConnected = false
             /// The last lag that the mirror has reported, with the time and the size of the node's log at that moment.
-            var (lag, time, bytesWritten) = (Lag(), now(), 0)
+            var lag = Lag()
+            var time = now()
+            var bytesWritten = 0
 
             var lagNanoseconds: Int64 { (lag.nanoseconds ?? 0) + now() - time }
         }
@@ -33,7 +35,9 @@ final class MirrorFeed {
         var askAt: Int64 = 0
 
         init(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting, _ node: any PrimaryNode) {
-            (self.link, self.greeting, shipper) = (link, greeting, LogShipper(node))
+            self.link = link
+            self.greeting = greeting
+            shipper = LogShipper(node)
         }
     }
 
@@ -119,13 +123,16 @@ final class MirrorFeed {
             guard let mirror, greeting.mirror == mirror.greeting.mirror, greeting.session == mirror.greeting.session
             else { return link.close() }
             exchange(&mirror.leaseLink, with: link)?.close()
-            (strangers[channel], mirror.askAt, tickAt) = (nil, 0, 0)
+            strangers[channel] = nil
+            mirror.askAt = 0
+            tickAt = 0
         default: break
         }
     }
 
     private func admit(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting) throws {
-        let (record, name) = (keeper.record, node.configuration.name)
+        let record = keeper.record
+        let name = node.configuration.name
         if let known = record.mirror, known != greeting.mirror, !greeting.replaced.contains(known) {
             let isReplaced = record.replaced.contains(greeting.mirror)
             let advice =
@@ -147,7 +154,8 @@ final class MirrorFeed {
             try keeper.prepareToAnnounceFence()
         }
         for former in [mirror?.link, mirror?.leaseLink] { former?.close() }
-        (strangers[link.channel], mirror) = (nil, Connection(link, greeting, node))
+        strangers[link.channel] = nil
+        mirror = Connection(link, greeting, node)
         link.send([.welcome(node.policy, promotions: record.promotions, isBound: record.mirror != nil)])
         shared.contact.withLock { $0.isConnected = true }
         node.logger.notice("the mirror has connected", metadata: ["mirror": "\(greeting.mirror)"])
@@ -157,7 +165,8 @@ final class MirrorFeed {
     private func bind(to greeting: Greeting, isPaused: Bool? = nil, policy: MirrorPolicy? = nil) throws {
         try keeper.change { record in
             if record.mirror != greeting.mirror { record.policy = nil }
-            (record.mirror, record.session) = (greeting.mirror, greeting.session)
+            record.mirror = greeting.mirror
+            record.session = greeting.session
             (record.isPaused, record.policy) = (isPaused ?? record.isPaused, policy ?? record.policy)
             record.replaced.formUnion(greeting.replaced)
             record.promotions = max(record.promotions, greeting.promotions)
@@ -176,7 +185,9 @@ final class MirrorFeed {
                 guard lag.nanoseconds != nil else {
                     return (contact.lag.bytes, contact.lag.obstacle) = (lag.bytes, lag.obstacle)
                 }
-                (contact.lag, contact.time, contact.bytesWritten) = (lag, now(), bytes)
+                contact.bytesWritten = bytes
+                contact.lag = lag
+                contact.time = now()
             }
         case .follow(let stream, let group, let outline): mirror.shipper.follow(group, after: outline, as: stream)
         case .unfollow(let stream): mirror.shipper.remove(stream)
@@ -240,7 +251,8 @@ final class MirrorFeed {
                 report.deleted = Array(survey.deleted)
             }
             mirror.shipper.note(survey.held)
-            (report.isCurrent, report.backlogBytes) = (true, mirror.shipper.backlogBytes)
+            report.isCurrent = true
+            report.backlogBytes = mirror.shipper.backlogBytes
         }
         mirror.link.send([.report(report)])
     }

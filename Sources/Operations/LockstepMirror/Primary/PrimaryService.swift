@@ -13,7 +13,8 @@ private final class PrimaryService: MirrorService {
     init(_ node: MirroredNode) throws {
         keeper = try FenceKeeper(node)
         nonisolated(unsafe) let feed = try MirrorFeed(node, keeper, node.acceptChannels())
-        (self.node, shared) = (node, feed.shared)
+        self.node = node
+        shared = feed.shared
         // A thread of its own, so that a mirror that reads old logs from this node's disk cannot delay the lease.
         if case .witness(let address) = node.policy {
             let configuration = node.configuration

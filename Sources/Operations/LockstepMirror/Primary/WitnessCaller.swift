@@ -15,16 +15,21 @@ final class WitnessCaller {
 
     init(at address: NodeAddress, for node: any PrimaryNode, _ keeper: FenceKeeper, _ channels: any Transport) {
         self.channels = channels
-        (self.address, self.node, self.keeper) = (address, node, keeper)
+        self.address = address
+        self.node = node
+        self.keeper = keeper
     }
 
     func turn() throws {
         for (channel, event) in channels.takeEvents(waitingUntil: askAt) where channel == link?.channel {
             switch event {
-            case .opened: (isOpen, askAt) = (true, 0)
+            case .opened:
+                isOpen = true
+                askAt = 0
             case .message(let piece, _): for answer in link?.receive(piece) ?? [] { try receive(answer) }
             case .closed(let flaw):
-                (link, isOpen) = (nil, false)
+                link = nil
+                isOpen = false
                 note(flaw ?? "It cannot be reached.")
             }
         }

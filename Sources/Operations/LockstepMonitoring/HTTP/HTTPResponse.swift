@@ -8,7 +8,9 @@ struct HTTPResponse: Sendable {
     let body: String
 
     init(_ status: HTTPResponseStatus, type: String = "text/plain", _ body: String) {
-        (self.status, self.type, self.body) = (status, type, body)
+        self.status = status
+        self.type = type
+        self.body = body
     }
 }
 

@@ -21,7 +21,10 @@ package struct AttributeCache: Sendable {
     /// The earliest time of the next request for a lease; nil while a request is unanswered.
     private var nextRequest: Instant?
 
-    package init(at now: Instant) { (burst, nextRequest) = ((0, now), now) }
+    package init(at now: Instant) {
+        burst = (0, now)
+        nextRequest = now
+    }
 
     package mutating func lookUp(_ location: Location, at now: Instant) -> Lookup {
         burst = (now - burst.last < ReadLeases.term / 2 ? burst.count + 1 : 1, now)

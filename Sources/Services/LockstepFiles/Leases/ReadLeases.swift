@@ -21,7 +21,8 @@ struct ReadLeases: Codable, Sendable {
     /// Grants a lease with a random number, unless the tree is being changed. Returns its epoch, which is equal only for equal trees.
     mutating func grant(_ lease: UInt64, at now: Timestamp) -> UInt64? {
         guard now >= refusesUntil else { return nil }
-        (first, last) = (first ?? lease, lease)
+        first = first ?? lease
+        last = lease
         return first
     }
 
@@ -35,7 +36,10 @@ struct ReadLeases: Codable, Sendable {
     /// change, which may be large and slow to arrive.
     mutating func end(through lease: UInt64, attempt: UInt8, at now: Timestamp) {
         refusesUntil = max(refusesUntil, now + Self.quiet * (1 << min(attempt, 8)))
-        if last == lease { (first, last) = (nil, nil) }
+        if last == lease {
+            first = nil
+            last = nil
+        }
     }
 }
 

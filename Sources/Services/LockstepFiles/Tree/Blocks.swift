@@ -44,7 +44,8 @@ extension Blocks {
     mutating func write(_ bytes: Blob, at offset: Int, of content: UInt64) {
         for (start, piece) in Self.pieces(of: offset..<offset + bytes.count) {
             let key = Self.key(content, at: start)
-            let (old, first) = (self[key] ?? [], start + piece.lowerBound - offset)
+            let old = self[key] ?? []
+            let first = start + piece.lowerBound - offset
             // A block that grew in place would take up to twice its size.
             var block: [UInt8] = []
             block.reserveCapacity(Swift.max(old.count, piece.upperBound))

@@ -24,8 +24,13 @@ package struct FileLock: Codable, Sendable, Equatable {
         handle: UInt64, owner: UInt64, isWholeFile: Bool = false, _ mode: Mode, first: Int64 = 0, last: Int64 = .max,
         process: Int32 = 0
     ) {
-        (self.handle, self.owner, self.isWholeFile, self.mode) = (handle, owner, isWholeFile, mode)
-        (self.first, self.last, self.process) = (first, last, process)
+        self.handle = handle
+        self.owner = owner
+        self.isWholeFile = isWholeFile
+        self.mode = mode
+        self.first = first
+        self.last = last
+        self.process = process
     }
 
     fileprivate func hasOwner(of other: FileLock) -> Bool { owner == other.owner && isWholeFile == other.isWholeFile }
@@ -39,7 +44,8 @@ package struct FileLock: Codable, Sendable, Equatable {
 extension [FileLock] {
     /// Returns the locks after a request that has no conflict. The owner's earlier locks are split and joined as `fcntl(2)` describes.
     func granting(_ request: FileLock) -> Self {
-        var (result, granted) = (Self(), request)
+        var result = Self()
+        var granted = request
         for held in self {
             if !held.hasOwner(of: request) || held.last < request.first - 1 || request.last < held.first - 1 {
                 result.append(held)
@@ -48,8 +54,10 @@ extension [FileLock] {
                     Swift.min(granted.first, held.first), Swift.max(granted.last, held.last)
                 )
             } else {
-                var (before, after) = (held, held)
-                (before.last, after.first) = (request.first - 1, request.last &+ 1)
+                var before = held
+                var after = held
+                before.last = request.first - 1
+                after.first = request.last &+ 1
                 result += (held.first < request.first ? [before] : []) + (request.last < held.last ? [after] : [])
             }
         }

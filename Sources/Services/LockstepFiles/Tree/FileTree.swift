@@ -69,13 +69,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     /// Resolves a path. `follows` says whether a symbolic link at its end is followed.
     private func find(_ location: Location, follows: Bool = false) throws(FileError) -> Found {
-        let (path, slash) = (location.path, UInt8(ascii: "/"))
+        let path = location.path
+        let slash = UInt8(ascii: "/")
         guard path.count < 4096 else { throw FileError(.nameTooLong, path) }
         guard !path.contains(0) else { throw FileError(.invalid, path) }
         guard let base = inodes[location.base] else { throw FileError(.stale, path) }
-        var (found, rest, linksLeft) = (
-            Found(name: nil, inode: base, path: path), Array(path.split(separator: slash).reversed()), 40
-        )
+        var found = Found(name: nil, inode: base, path: path)
+        var rest = Array(path.split(separator: slash).reversed())
+        var linksLeft = 40
         while let step = rest.popLast() {
             let directory = try found.existing()
             guard directory.isDirectory else { throw FileError(.notDirectory, path) }
@@ -95,7 +96,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
                 throw FileError(linksLeft > 0 ? .leavesTree : .tooManyLinks, path)
             }
             rest += target.split(separator: slash).reversed()
-            (found, linksLeft) = (Found(name: nil, inode: directory, path: path), linksLeft - 1)
+            found = Found(name: nil, inode: directory, path: path)
+            linksLeft = linksLeft - 1
         }
         return found
     }
@@ -192,7 +194,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             try reserve(FileUsage.bytesPerName + content.count, for: location)
             return make(new, at: try found.freeName(), content: content)
         }
-        let (old, name) = (try file(at: location, handle: nil), try found.linked().name)
+        let old = try file(at: location, handle: nil)
+        let name = try found.linked().name
         let freed = old.attributes.linkCount == 1 && old.openCount == 0 ? old.charge : 0
         try reserve(FileUsage.bytesPerName + content.count - freed, for: location)
         return make(
@@ -202,7 +205,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     package distributed func link(_ location: Location, as new: Location) throws -> FileAttributes {
         try leases.admitChange(at: context.now)
-        let (inode, name) = (try find(location).existing(), try find(new).freeName())
+        let inode = try find(location).existing()
+        let name = try find(new).freeName()
         guard !inode.isDirectory else { throw FileError(.isDirectory, location.path) }
         guard inode.attributes.linkCount > 0 else { throw FileError(.notFound, location.path) }
         try reserve(FileUsage.bytesPerName, for: new)
@@ -256,9 +260,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             accessed: context.now, modified: context.now, changed: context.now)
         // A directory with the set-group-ID bit passes on its group, and to directories also the bit.
         if let parent = inodes[name.directory]?.attributes, parent.mode & 0o2000 != 0 {
-            (attributes.group, attributes.mode) = (
-                parent.group, new.mode | (attributes.kind == .directory ? 0o2000 : 0)
-            )
+            attributes.mode = new.mode | (attributes.kind == .directory ? 0o2000 : 0)
+            attributes.group = parent.group
         }
         blocks.write(content, at: 0, of: attributes.id)
         // The file counts as open until it has its name, so that it is no orphan in between.
@@ -269,7 +272,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     /// Lets a name stand for another file or for none, and keeps the counts of links and entries right.
     private func point(_ name: Name, to file: UInt64?) {
-        let (old, now) = (links[name], context.now)
+        let old = links[name]
+        let now = context.now
         if old == nil { lastPosition -= 1 }
         let position = old?.position ?? lastPosition
         links[name] = file.map { Link(file: $0, position: position) }
@@ -279,12 +283,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             change(id) {
                 // A directory has its name and its own ".".
                 $0.attributes.linkCount += inode.isDirectory ? 2 * step : step
-                ($0.parent, $0.attributes.changed) = (step > 0 ? name.directory : $0.parent, now)
+                $0.parent = step > 0 ? name.directory : $0.parent
+                $0.attributes.changed = now
             }
             change(name.directory) {
                 $0.attributes.linkCount += inode.isDirectory ? step : 0
                 $0.attributes.size += step
-                ($0.attributes.modified, $0.attributes.changed) = (now, now)
+                $0.attributes.modified = now
+                $0.attributes.changed = now
             }
         }
     }
@@ -314,7 +320,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         inode.attributes.size = max(inode.attributes.size, offset + bytes.count)
         inode.attributes.storedBytes += growth
         if let handle, openFiles[handle]?.user != 0 { inode.dropPrivileges() }
-        (inode.attributes.modified, inode.attributes.changed) = (context.now, context.now)
+        inode.attributes.modified = context.now
+        inode.attributes.changed = context.now
         save(inode)
         return offset
     }
@@ -340,7 +347,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         attributes.mode = attributes.kind.rawValue | (change.permissions ?? attributes.mode) & 0o7777
         (attributes.user, attributes.group) = (change.user ?? attributes.user, change.group ?? attributes.group)
         attributes.accessed = change.accessed.map(time) ?? attributes.accessed
-        (attributes.modified, attributes.changed) = (change.modified.map(time) ?? attributes.modified, now)
+        attributes.modified = change.modified.map(time) ?? attributes.modified
+        attributes.changed = now
         inode.attributes = attributes
         save(inode)
         return attributes
@@ -349,11 +357,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     private func resize(_ inode: inout Inode, to size: Int) {
         if size == 0 {
             discard(inode.content)
-            (inode.content, inode.attributes.storedBytes) = (nextNumber(), 0)
+            inode.content = nextNumber()
+            inode.attributes.storedBytes = 0
         } else {
             inode.attributes.storedBytes -= blocks.cut(inode.content, at: size)
         }
-        (inode.attributes.size, inode.attributes.modified, inode.attributes.changed) = (size, context.now, context.now)
+        inode.attributes.size = size
+        inode.attributes.modified = context.now
+        inode.attributes.changed = context.now
     }
 
     // MARK: - Open files and locks
@@ -374,7 +385,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         throws -> FileAttributes
     {
         try leases.admitChange(at: context.now)
-        let (session, found) = (try session(opening: handle), try find(location))
+        let session = try session(opening: handle)
+        let found = try find(location)
         guard let present = found.inode, !isExclusive else {
             let name = try found.freeName()
             try reserve(FileUsage.bytesPerName, for: location)

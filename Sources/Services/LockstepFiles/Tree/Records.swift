@@ -8,7 +8,10 @@ package struct Location: Codable, Sendable, Hashable {
     package let base: UInt64
     package let path: [UInt8]
 
-    package init(_ base: UInt64, _ path: [UInt8] = []) { (self.base, self.path) = (base, path) }
+    package init(_ base: UInt64, _ path: [UInt8] = []) {
+        self.base = base
+        self.path = path
+    }
 }
 
 /// The type, the permissions and the owner of a file that is to be created.
@@ -18,7 +21,11 @@ package struct NewFile: Codable, Sendable {
     package let user: UInt32
     package let group: UInt32
 
-    package init(mode: UInt32, user: UInt32, group: UInt32) { (self.mode, self.user, self.group) = (mode, user, group) }
+    package init(mode: UInt32, user: UInt32, group: UInt32) {
+        self.mode = mode
+        self.user = user
+        self.group = group
+    }
 }
 
 /// The attributes that one update changes. Nil keeps an attribute.
@@ -98,7 +105,10 @@ struct NumberPair: Codable, Sendable, Comparable {
     let first: UInt64
     let second: UInt64
 
-    init(_ first: UInt64, _ second: UInt64) { (self.first, self.second) = (first, second) }
+    init(_ first: UInt64, _ second: UInt64) {
+        self.first = first
+        self.second = second
+    }
 
     static func < (one: Self, other: Self) -> Bool { (one.first, one.second) < (other.first, other.second) }
 

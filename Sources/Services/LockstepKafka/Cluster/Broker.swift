@@ -40,7 +40,10 @@ final class Broker: Sendable {
     private let list: BrokerList.Handle
 
     init(_ streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int) async throws {
-        (self.streams, self.node, self.configuration, usualPartitionCount) = (streams, node, configuration, partitions)
+        self.streams = streams
+        self.node = node
+        self.configuration = configuration
+        usualPartitionCount = partitions
         connections = Connections(
             countMax: configuration.connectionsMax, bytesMax: await configuration.bufferLimit(on: node))
         var options = GroupOptions()
@@ -80,9 +83,8 @@ final class Broker: Sendable {
 
     /// Keeps this broker in the list, also after an exclusion, and closes the connections while the node is cut off.
     func keepAnnouncing(_ address: NodeAddress) async {
-        let (entry, list) = (
-            BrokerList.Entry(id: Self.hash(node.configuration.name), address: address), list.within(.seconds(1))
-        )
+        let entry = BrokerList.Entry(id: Self.hash(node.configuration.name), address: address)
+        let list = list.within(.seconds(1))
         // The next round repeats a call that has failed. A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
             if !isInContact {

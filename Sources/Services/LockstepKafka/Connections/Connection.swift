@@ -10,7 +10,10 @@ final class Connections: Sendable {
     private let (countMax, bytesMax): (Int, Int)
     private let state = Mutex((all: [ObjectIdentifier: (connection: Connection, bytes: Int)](), bytes: 0))
 
-    init(countMax: Int, bytesMax: Int) { (self.countMax, self.bytesMax) = (countMax, bytesMax) }
+    init(countMax: Int, bytesMax: Int) {
+        self.countMax = countMax
+        self.bytesMax = bytesMax
+    }
 
     /// The size of a response with which all connections together stay within the limit. A response is copied several times on its way.
     var responseBytesMax: Int { min(4 << 20, max(64 << 10, bytesMax / (8 * state.withLock { max(1, $0.all.count) }))) }
@@ -73,7 +76,8 @@ final class Connection: ChannelInboundHandler, Sendable {
     private let state = Mutex(State())
 
     init(_ channel: any Channel, among connections: Connections) throws {
-        (self.channel, self.connections) = (channel, connections)
+        self.channel = channel
+        self.connections = connections
         try connections.add(self)
         try channel.syncOptions?.setOption(.autoRead, value: false)
         try channel.pipeline.syncOperations.addHandler(self)
@@ -191,5 +195,10 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    func channelInactive(context: ChannelHandlerContext) { wake { ($0.hasEnded, $0.input) = (true, ByteBuffer()) } }
+    func channelInactive(context: ChannelHandlerContext) {
+        wake {
+            $0.hasEnded = true
+            $0.input = ByteBuffer()
+        }
+    }
 }

@@ -74,7 +74,10 @@ struct Refusal: Error {
     let code: ErrorCode
     let message: String
 
-    init(_ code: ErrorCode, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: ErrorCode, _ message: String) {
+        self.code = code
+        self.message = message
+    }
 
     init(_ error: StreamError) { self.init(ErrorCode(error), error.description) }
 

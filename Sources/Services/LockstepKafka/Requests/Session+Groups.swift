@@ -15,7 +15,8 @@ extension Session {
     }
 
     func joinGroup(_ request: Request) async throws {
-        let (name, sessionTimeout) = (try request.input.string(), try request.input.int32())
+        let name = try request.input.string()
+        let sessionTimeout = try request.input.int32()
         let rebalanceTimeout = request.version >= 1 ? try request.input.int32() : sessionTimeout
         var member = ConsumerGroup.Member(
             id: try request.input.string(), client: request.client,
@@ -44,7 +45,8 @@ extension Session {
     }
 
     private func readMembership(of request: Request) throws -> ConsumerGroup.Membership {
-        let (group, generation) = (try request.input.string(), try request.input.int32())
+        let group = try request.input.string()
+        let generation = try request.input.int32()
         return ConsumerGroup.Membership(group: group, member: try request.input.string(), generation: generation)
     }
 
@@ -74,7 +76,8 @@ extension Session {
     }
 
     func leaveGroup(_ request: Request) async throws {
-        let (group, member) = (try request.input.string(), try request.input.string())
+        let group = try request.input.string()
+        let member = try request.input.string()
         let refusal = try await attempt { try await log.leave(group, member: member) }.failure
         request.writeThrottle(since: 1)
         request.output.code(refusal)
@@ -83,7 +86,8 @@ extension Session {
     // MARK: - Offsets
 
     func commitOffsets(_ request: Request) async throws {
-        let (version, membership) = (request.version, try readMembership(of: request))
+        let version = request.version
+        let membership = try readMembership(of: request)
         if version >= 7 { _ = try request.input.string() }
         if (2...4).contains(version) { _ = try request.input.int64() }
         let topics = try request.readTopics { input, partition in
@@ -104,7 +108,8 @@ extension Session {
     }
 
     func fetchOffsets(_ request: Request) async throws {
-        let (version, group) = (request.version, try request.input.string())
+        let version = request.version
+        let group = try request.input.string()
         var peek = request.input
         let asked = try peek.int32() == -1 ? nil : try request.readTopics { $1 }
         let committed = try await log.committed(by: group, in: asked.map { Array(Set($0.map(\.name))) })
@@ -129,7 +134,8 @@ extension Session {
         request.writeThrottle(since: 1)
         request.output.code(nil)
         // A tool asks every broker, and joins the lists.
-        let (brokers, own) = (try await broker.entries(), Broker.hash(broker.node.configuration.name))
+        let brokers = try await broker.entries()
+        let own = Broker.hash(broker.node.configuration.name)
         request.output.array(groups.filter { brokers[Broker.hash($0.key) % brokers.count].id == own }) {
             output, group in
             output.string(group.key)

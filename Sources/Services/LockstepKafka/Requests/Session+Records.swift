@@ -6,9 +6,9 @@ extension Session {
     /// Stores the batches of several requests in one update. Returns false if a client that expects no response has lost a batch.
     func produce(_ requests: [Request]) async throws -> Bool {
         let parsed = try requests.map { request in
-            let (isTransactional, acks, _) = (
-                try request.input.optionalString() != nil, try request.input.int16(), try request.input.int32()
-            )
+            let isTransactional = try request.input.optionalString() != nil
+            let acks = try request.input.int16()
+            let _ = try request.input.int32()
             let topics = try request.readTopics { input, partition in
                 Self.check(try input.bytes(), for: partition, acks: acks, isTransactional: isTransactional)
             }
@@ -16,7 +16,8 @@ extension Session {
         }
         let appends = parsed.flatMap { items(of: $0.topics).compactMap(\.value) }
         let stored = try await attempt { appends.isEmpty ? [] : try await log.append(appends) }
-        var (results, staysOpen) = ((stored.value ?? []).makeIterator(), true)
+        var results = (stored.value ?? []).makeIterator()
+        var staysOpen = true
         for (request, (acks, topics)) in zip(requests, parsed) {
             let outcomes = items(of: topics).map { item in
                 let result = item.failure == nil ? results.next() : nil
@@ -70,9 +71,9 @@ extension Session {
     func fetch(_ request: Request) async throws {
         let version = request.version
         _ = try request.input.int32()
-        let (wait, wantedMin, wantedMax) = (
-            try request.input.int32(), try request.input.int32(), try request.input.int32()
-        )
+        let wait = try request.input.int32()
+        let wantedMin = try request.input.int32()
+        let wantedMax = try request.input.int32()
         let bytesMax = min(wantedMax, broker.connections.responseBytesMax)
         let bytesMin = min(wantedMin, max(1, bytesMax / 2))
         // The isolation level does not matter without transactions, and the response declines a fetch session.

@@ -47,7 +47,9 @@ extension Session {
     func createTopics(_ request: Request) async throws {
         let topics = try request.input.array { input in
             // Every member has every partition, so the number of replicas and their placement are ignored.
-            let (name, count, _) = (try input.string(), try input.int32(), try input.int16())
+            let name = try input.string()
+            let count = try input.int32()
+            let _ = try input.int16()
             let placed = try input.array { (try $0.int32(), try $0.array { try $0.int32() }) }
             let settings = try input.array { TopicSetting(name: try $0.string(), value: try $0.optionalString()) }
             return (
@@ -128,7 +130,9 @@ extension Session {
             (
                 type: try input.int8(), name: try input.string(),
                 settings: try input.array { input in
-                    let (name, operation, value) = (try input.string(), try input.int8(), try input.optionalString())
+                    let name = try input.string()
+                    let operation = try input.int8()
+                    let value = try input.optionalString()
                     return (
                         setting: TopicSetting(name: name, value: operation == 1 ? nil : value), editsList: operation > 1
                     )

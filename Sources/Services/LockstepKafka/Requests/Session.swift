@@ -27,7 +27,8 @@ final class Session {
     var log: StreamLog.Handle { broker.streams.log }
 
     init(_ connection: Connection, _ broker: Broker) {
-        (self.connection, self.broker) = (connection, broker)
+        self.connection = connection
+        self.broker = broker
         login = broker.configuration.password == nil ? .done : .awaitsMechanism
     }
 

@@ -16,7 +16,8 @@ struct CallerState: Role {
     private let pipeline: String
 
     init(pipeline: String, encoding: String) {
-        (self.pipeline, hello) = (pipeline, .caller(pipeline: pipeline, encoding: encoding))
+        hello = .caller(pipeline: pipeline, encoding: encoding)
+        self.pipeline = pipeline
     }
 
     var hasNews: Bool { !answers.isEmpty }
@@ -50,7 +51,8 @@ struct CallerState: Role {
     mutating func receive(_ packet: Packet, at time: Int64) {
         switch packet.message {
         case .welcome:
-            (isWelcome, unsent) = (true, Deque(unanswered.keys.sorted()))
+            isWelcome = true
+            unsent = Deque(unanswered.keys.sorted())
         case .answers(let requests):
             for (request, value) in zip(requests, packet.values) where unanswered.removeValue(forKey: request) != nil {
                 if case .lost = value {
@@ -64,7 +66,10 @@ struct CallerState: Role {
         }
     }
 
-    mutating func disconnect() { (isWelcome, unsent) = (false, []) }
+    mutating func disconnect() {
+        isWelcome = false
+        unsent = []
+    }
 
     /// The dispatcher keeps the deadlines, and can name the stage that is late. The caller keeps them if the dispatcher does not.
     mutating func tick(at time: Int64, obstacle: String?) {

@@ -33,7 +33,8 @@ final class Depot: Sendable {
 
     init(_ shelf: Shelf, _ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws {
         nonisolated(unsafe) let links = Links(try await Channels(credentials, at: port, onThisHost: onThisHost))
-        (self.shelf, address) = (shelf, links.channels.address)
+        self.shelf = shelf
+        address = links.channels.address
         thread = try LinkThread("lockstep-depot", waking: links.channels.wake) {
             for case (let peer, .packet(let packet)) in links.takeEvents(waitingUntil: nil) {
                 if case .fetch(let numbers) = packet.message {
@@ -77,8 +78,10 @@ final class Fetcher: Sendable {
         return state.withLock { state in
             // The worker reports a value that it has not fetched as lost, and the request begins again.
             guard let links = state.links ?? (try? Links(Channels(credentials))) else { return values }
-            (state.links, state.silent) = (links, state.silent.filter { $0.value > now() - Self.shunNanoseconds })
-            var (values, awaited) = (values, [Peer: ChannelAddress]())
+            state.silent = state.silent.filter { $0.value > now() - Self.shunNanoseconds }
+            state.links = links
+            var values = values
+            var awaited = [Peer: ChannelAddress]()
             func ask(_ peer: Peer) {
                 if let numbers = awaited[peer].flatMap({ wanted[$0] })?.map(\.number) {
                     links.send(Packet(.fetch(numbers)), to: peer)
@@ -87,7 +90,8 @@ final class Fetcher: Sendable {
             for depot in wanted.keys where state.silent[depot] == nil {
                 let known = state.peers[depot]
                 guard let peer = known ?? links.open(to: depot) else { continue }
-                (state.peers[depot], awaited[peer]) = (peer, depot)
+                state.peers[depot] = peer
+                awaited[peer] = depot
                 links.resetSilence(of: peer)
                 if known != nil { ask(peer) }
             }
@@ -96,7 +100,9 @@ final class Fetcher: Sendable {
                 for (peer, event) in links.takeEvents(waitingUntil: tick) {
                     switch event {
                     case .opened: ask(peer)
-                    case .closed: (state.peers, awaited[peer]) = (state.peers.filter { $0.value != peer }, nil)
+                    case .closed:
+                        state.peers = state.peers.filter { $0.value != peer }
+                        awaited[peer] = nil
                     case .packet(let packet):
                         let entries = awaited.removeValue(forKey: peer).flatMap { wanted[$0] } ?? []
                         for (entry, value) in zip(entries, packet.values) { values[entry.place] = value }

@@ -60,7 +60,8 @@ final class Uplink<Party: Role>: Sendable {
 
     init(_ role: Party, of client: Client) throws {
         let links = Links(try Channels(client.channelCredentials()))
-        (self.client, descriptor) = (client, links.channels.descriptor)
+        self.client = client
+        descriptor = links.channels.descriptor
         state = Mutex(State(role: role, links: links))
         timer.schedule(deadline: .now(), repeating: .nanoseconds(Int(Pace.tickNanoseconds)))
         timer.setEventHandler { [weak self] in self?.tick() }
@@ -150,12 +151,15 @@ final class Uplink<Party: Role>: Sendable {
     private func disconnect(_ state: inout State) {
         state.peer.take().map(state.links.close)
         state.role.disconnect()
-        (state.isOpen, state.role.outbox, state.obstacle) = (false, [], Self.noDispatcher)
+        state.isOpen = false
+        state.role.outbox = []
+        state.obstacle = Self.noDispatcher
     }
 
     private func end(_ state: inout State, with error: any Error) {
         disconnect(&state)
-        (state.untried, state.end) = ([], state.end ?? error)
+        state.end = state.end ?? error
+        state.untried = []
         timer.cancel()
     }
 
@@ -163,7 +167,8 @@ final class Uplink<Party: Role>: Sendable {
         for (peer, event) in state.links.takeEvents(waitingUntil: 0) where peer == state.peer {
             switch event {
             case .opened:
-                (state.isOpen, state.isOnDispatchersHost) = (true, state.links.channels.isOnThisHost(peer))
+                state.isOnDispatchersHost = state.links.channels.isOnThisHost(peer)
+                state.isOpen = true
                 state.links.send(Packet(.hello(state.role.hello)), to: peer)
                 state.obstacle =
                     "No worker has announced a pipeline of that name. Check the name, and start its workers."

@@ -54,7 +54,9 @@ struct WorkerState: Role {
     }
 
     mutating func disconnect() {
-        (batch, isWelcome, isReady) = (nil, false, false)
+        batch = nil
+        isWelcome = false
+        isReady = false
         shelf.removeAll()
     }
 
@@ -82,7 +84,8 @@ package final class Worker: Sendable {
         guard graph.stages.indices.contains(stage) else {
             throw PipelineError(.invalid, "The pipeline \"\(graph.name)\" has no stage with the number \(stage).")
         }
-        let (state, credentials) = (WorkerState(graph, stage: stage, launched), try client.channelCredentials())
+        let state = WorkerState(graph, stage: stage, launched)
+        let credentials = try client.channelCredentials()
         inputCount = graph.stages[stage].inputs.count
         depot =
             if let address { try await Depot(state.shelf, credentials, at: address, onThisHost: sharesMemory) } else {

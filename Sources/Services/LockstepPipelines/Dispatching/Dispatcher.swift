@@ -102,9 +102,8 @@ final class Dispatcher {
             if let route = routes[pipeline] { welcome(caller: peer, to: route) }
             return
         case .worker(let graph, let stage, let launched):
-            let (route, worker) = (
-                try route(for: graph, stages: [stage], at: time), Pool.Worker(peer, launched, at: time)
-            )
+            let route = try route(for: graph, stages: [stage], at: time)
+            let worker = Pool.Worker(peer, launched, at: time)
             route.pools[stage].add(worker)
             peers[peer] = .worker(route, stage: stage, worker)
         case .launcher(let graph, let stages, let id):
@@ -241,7 +240,9 @@ extension Dispatcher {
         private var sentOrders: [LaunchOrder]?
 
         init(_ peer: Peer, id: UInt64, stages: [Int], of route: Route) {
-            (self.peer, self.id, self.route) = (peer, id, route)
+            self.peer = peer
+            self.id = id
+            self.route = route
             counts = Dictionary(stages.map { ($0, 0) }) { $1 }
         }
 

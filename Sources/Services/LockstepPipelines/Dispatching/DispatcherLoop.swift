@@ -18,7 +18,9 @@ final class DispatcherLoop {
     }
 
     private init(_ links: Links, _ board: Group<PipelineBoard>, _ reporter: Reporter) {
-        (self.links, self.board, self.reporter) = (links, board, reporter)
+        self.links = links
+        self.board = board
+        self.reporter = reporter
         let descriptors = max(sysconf(Int32(_SC_OPEN_MAX)), 64)
         dispatcher = Dispatcher(loadMax: Route.Load(bytes: 1 << 30, buffers: min(descriptors / 4, 8192)))
     }

@@ -4,10 +4,15 @@ struct StageFigures {
     fileprivate var (waits, waitTime) = (0, Int64(0))
 
     mutating func add(batchOf count: Int, nanoseconds: Int64) {
-        (batches, requests, batchTime) = (batches + 1, requests + count, batchTime + nanoseconds)
+        batches = batches + 1
+        requests = requests + count
+        batchTime = batchTime + nanoseconds
     }
 
-    mutating func add(wait nanoseconds: Int64) { (waits, waitTime) = (waits + 1, waitTime &+ nanoseconds) }
+    mutating func add(wait nanoseconds: Int64) {
+        waits = waits + 1
+        waitTime = waitTime &+ nanoseconds
+    }
 }
 
 /// The counts of a pipeline's answers, and its latencies since the last report.
@@ -35,7 +40,8 @@ extension Route {
     /// Returns the status, and begins the next measurement.
     func takeStatus(seconds: Double) -> PipelineStatus {
         let stages = zip(graph.stages, pools).map { stage, pool in
-            let (figures, active) = (exchange(&pool.figures, with: StageFigures()), min(pool.size, pool.workers.count))
+            let figures = exchange(&pool.figures, with: StageFigures())
+            let active = min(pool.size, pool.workers.count)
             let after = graph.stages.indices.filter { stage.inputs.contains(graph.result(of: $0)) }
             return PipelineStatus.Stage(
                 name: stage.name, after: after.map { graph.stages[$0].name }, rate: Double(figures.requests) / seconds,

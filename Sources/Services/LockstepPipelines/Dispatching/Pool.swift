@@ -17,7 +17,9 @@ final class Pool {
         var failuresInRow = 0
 
         init(_ peer: Peer, _ launched: Launched?, at time: Int64) {
-            (self.peer, self.launched, busySince) = (peer, launched, time)
+            self.peer = peer
+            self.launched = launched
+            busySince = time
         }
     }
 
@@ -57,8 +59,11 @@ final class Pool {
     private var (measuredSince, busyTime): (Int64, Int64)
 
     init(_ stage: Graph.Stage, at time: Int64) {
-        (inputs, options, size) = (stage.inputs, stage.options, stage.options.workers.lowerBound)
-        (measuredSince, busyTime) = (time, 0)
+        inputs = stage.inputs
+        options = stage.options
+        size = stage.options.workers.lowerBound
+        measuredSince = time
+        busyTime = 0
     }
 
     var waiting: Int { queue.count + retries.reduce(0) { $0 + $1.requests.count } }
@@ -138,12 +143,15 @@ final class Pool {
         guard let due = growthTime(for: eligible) else { return nil }
         if running >= size {
             guard due <= time else { return nil }
-            (size, grownAt) = (size + 1, time)
+            size = size + 1
+            grownAt = time
         }
         guard let worker = idle.popLast() else { return nil }
         var batch = retries.popFirst() ?? takeFromQueue(eligible, at: time)
         batch.requests.removeAll(where: \.hasEnded)
-        (worker.batch, worker.busySince, running) = (batch, time, running + 1)
+        worker.batch = batch
+        worker.busySince = time
+        running = running + 1
         return worker
     }
 
@@ -161,7 +169,9 @@ final class Pool {
     func deadline(for eligible: Eligibility) -> Int64 { running >= size ? growthTime(for: eligible) ?? .max : .max }
 
     private func takeFromQueue(_ eligible: Eligibility, at time: Int64) -> Batch {
-        var (requests, inlineBytes, buffers) = ([Request](), 0, 0)
+        var requests = [Request]()
+        var inlineBytes = 0
+        var buffers = 0
         while requests.count < options.batch, inlineBytes < Self.inlineBytesMax, buffers < Self.buffersMax,
             let place = queue.firstIndex(where: { eligible.covers($0.request) })
         {

@@ -12,12 +12,16 @@ final class Request {
     var restarts = 0
     /// The bytes of the results in ``values`` that are too large to be passed in a message.
     var largeResultBytes = 0
-    var (hasStarted, hasEnded) = (false, false)
+    var hasStarted = false
+    var hasEnded = false
     /// The number of workers that have died with the request, by stage.
     var deaths: [Int: Int] = [:]
 
     init(from caller: Peer, number: UInt64, arguments: [Value?], stages: Int, arrival: Int64, deadline: Int64) {
-        (self.caller, self.number, self.arrival, self.deadline) = (caller, number, arrival, deadline)
+        self.caller = caller
+        self.number = number
+        self.arrival = arrival
+        self.deadline = deadline
         values = arguments + repeatElement(nil, count: stages)
         done = 1 << UInt64(arguments.count) - 1
     }

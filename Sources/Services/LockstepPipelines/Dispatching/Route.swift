@@ -4,7 +4,8 @@ import Lockstep
 final class Route {
     /// The memory and the descriptors that the values of waiting requests take at the dispatcher.
     struct Load {
-        var (bytes, buffers) = (0, 0)
+        var bytes = 0
+        var buffers = 0
 
         mutating func add(_ value: Value, times: Int) {
             bytes += value.byteCount * times
@@ -35,7 +36,9 @@ final class Route {
     private let outbox: Outbox
 
     init(_ graph: Graph, loadMax: Load, _ outbox: Outbox, at time: Int64) {
-        (self.graph, self.loadMax, self.outbox) = (graph, loadMax, outbox)
+        self.graph = graph
+        self.loadMax = loadMax
+        self.outbox = outbox
         pools = graph.stages.map { Pool($0, at: time) }
         takers = (0..<graph.result(of: pools.count)).map { value in
             graph.stages.indices.filter { graph.stages[$0].inputs.contains(value) }
@@ -145,7 +148,8 @@ final class Route {
         let again = Request(
             from: request.caller, number: request.number, arguments: Array(request.values[..<graph.argumentCount]),
             stages: pools.count, arrival: request.arrival, deadline: request.deadline)
-        (again.restarts, again.deaths) = (request.restarts + 1, request.deaths)
+        again.restarts = request.restarts + 1
+        again.deaths = request.deaths
         guard again.restarts <= 3 else {
             let text =
                 "A process of the pipeline \"\(graph.name)\" has no room for a value. Give it more memory or descriptors."

@@ -38,7 +38,8 @@ final class Links {
         /// The buffers for the next message.
         var buffers: Deque<Value> = []
         /// The bytes that the arriving buffer still lacks. Without a writer they are dropped.
-        var (missingBytes, writer) = (0, BufferPool.Writer?.none)
+        var missingBytes = 0
+        var writer = BufferPool.Writer?.none
         var silentTicks = 0
     }
 
@@ -181,7 +182,8 @@ final class Links {
                 link.buffers.append(.lost)
             } else {
                 // Without memory the value arrives as `lost`, so its request begins again or fails.
-                (link.missingBytes, link.writer) = (count, try? BufferPool.Writer(count: count))
+                link.writer = try? BufferPool.Writer(count: count)
+                link.missingBytes = count
             }
         case .part(let bytes):
             guard !bytes.isEmpty, bytes.count <= link.missingBytes else { throw PipelineError.misplaced }

@@ -45,7 +45,10 @@ package struct Launched: Sendable, Hashable, Codable {
     let launcher: UInt64
     let process: Int32
 
-    package init(by launcher: UInt64, process: Int32) { (self.launcher, self.process) = (launcher, process) }
+    package init(by launcher: UInt64, process: Int32) {
+        self.launcher = launcher
+        self.process = process
+    }
 }
 
 /// The dispatcher's wish for one stage of a launcher.
@@ -99,7 +102,10 @@ struct Packet: Sendable {
     let message: Message
     var values: [Value]
 
-    init(_ message: Message, _ values: [Value] = []) { (self.message, self.values) = (message, values) }
+    init(_ message: Message, _ values: [Value] = []) {
+        self.message = message
+        self.values = values
+    }
 }
 
 /// The number of a connection.

@@ -12,10 +12,18 @@ extension Packet {
         let kind: Kind
         let numbers: [UInt64]
         switch message {
-        case .submit(let request, let timeout): (kind, numbers) = (.submit, [request, UInt64(bitPattern: timeout)])
-        case .answers(let requests): (kind, numbers) = (.answers, requests)
-        case .batch(isSuspect: false, let mayKeep): (kind, numbers) = (.batch, [mayKeep ? 1 : 0])
-        case .results: (kind, numbers) = (.results, [])
+        case .submit(let request, let timeout):
+            kind = .submit
+            numbers = [request, UInt64(bitPattern: timeout)]
+        case .answers(let requests):
+            kind = .answers
+            numbers = requests
+        case .batch(isSuspect: false, let mayKeep):
+            kind = .batch
+            numbers = [mayKeep ? 1 : 0]
+        case .results:
+            kind = .results
+            numbers = []
         default: return nil
         }
         var size = 2 + 8 * (1 + numbers.count + values.count)
@@ -46,7 +54,8 @@ extension Packet {
         }
         func number() throws -> UInt64 { try take(8).reduce(0) { $0 >> 8 | UInt64(form[$1]) << 56 } }
 
-        var (numbers, values) = ([UInt64](), [Value]())
+        var numbers = [UInt64]()
+        var values = [Value]()
         for _ in try 0..<number() { numbers.append(try number()) }
         while end < form.count { values.append(.bytes(Array(form[try take(number())]))) }
         let message: Message =

@@ -18,7 +18,8 @@ package final class SharedBuffer: Sendable {
     init?(_ descriptor: Descriptor, count: Int) {
         var status = stat()
         guard fstat(descriptor.number, &status) == 0, count > 0, status.st_size >= count else { return nil }
-        (self.descriptor, self.count) = (descriptor, count)
+        self.descriptor = descriptor
+        self.count = count
     }
 
     /// Returns a copy of some bytes.
@@ -64,7 +65,8 @@ enum BufferPool {
             var (number, start): (Int32, UnsafeMutableRawPointer?) = (-1, nil)
             let result = lockstep_region_create("lockstep-value", capacity, &number, &start)
             guard result == 0 else { throw .noRoom(for: capacity, errno: -result) }
-            (descriptor, memory) = (Descriptor(owning: number), .init(start: start, count: capacity))
+            descriptor = Descriptor(owning: number)
+            memory = .init(start: start, count: capacity)
         }
 
         deinit { munmap(memory.baseAddress, memory.count) }

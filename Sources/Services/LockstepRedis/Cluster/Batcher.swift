@@ -80,7 +80,9 @@ final class Batcher<Input: Sendable, Output: Sendable> {
     ///   - callsMax: The most calls on their way. With more than one, the calls may overtake each other.
     ///   - batchBytes: The size above which a batch takes no further input.
     init(callsMax: Int, batchBytes: Int, _ send: @escaping Send) {
-        (sendersMax, self.batchBytes, self.send) = (callsMax, batchBytes, send)
+        sendersMax = callsMax
+        self.batchBytes = batchBytes
+        self.send = send
     }
 
     /// Returns the output for an input. Throws `CancellationError` if the input was not sent because a caller has given up.
@@ -93,7 +95,8 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     private func startSender() {
         guard !isStarting, senders < sendersMax else { return }
-        (isStarting, senders) = (true, senders + 1)
+        isStarting = true
+        senders = senders + 1
         RedisLoop.start { await self.sendAll() }
     }
 
@@ -112,7 +115,8 @@ final class Batcher<Input: Sendable, Output: Sendable> {
     }
 
     private func takeBatch() -> [Entry] {
-        var (batch, bytes) = ([Entry](), 0)
+        var batch = [Entry]()
+        var bytes = 0
         while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= batchBytes {
             waiting.removeFirst()
             guard !entry.caller.hasGivenUp else {

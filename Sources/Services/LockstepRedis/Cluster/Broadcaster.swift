@@ -34,7 +34,8 @@ final class Broadcaster {
         var onRejoin: (() -> Void)?
 
         init(_ waiters: Waiters, _ subscribers: Subscribers) {
-            (self.waiters, self.subscribers) = (waiters, subscribers)
+            self.waiters = waiters
+            self.subscribers = subscribers
         }
 
         func receive(_ event: Broadcasts.Event) {
@@ -83,7 +84,8 @@ final class Broadcaster {
                 RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { listener.receive(event) } }
             }
         }
-        (self.group, self.listener) = (group, listener)
+        self.group = group
+        self.listener = listener
         receiver = try Callback(Broadcasts.self, in: group.group.id, method: "relay(_:)")
         batcher = Batcher(callsMax: 1, batchBytes: 128 << 10) { posts, _ in try await group.post(posts) }
     }

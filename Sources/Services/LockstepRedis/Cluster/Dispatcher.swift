@@ -29,7 +29,10 @@ final class Dispatcher {
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
 
-    init(_ runner: CommandRunner, on node: Node) { (self.runner, self.node) = (runner, node) }
+    init(_ runner: CommandRunner, on node: Node) {
+        self.runner = runner
+        self.node = node
+    }
 
     /// False if the node has not heard a majority for longer than a failover takes.
     var isInContact: Bool { node.timeSinceLeaseExpired < .milliseconds(500) }

@@ -61,9 +61,11 @@ struct CommandParser {
     )? {
         let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
             let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
-            var (number, end) = (0, isNegative ? 2 : 1)
+            var number = 0
+            var end = isNegative ? 2 : 1
             while end < min(bytes.count, 18), bytes[end] &- 48 < 10 {
-                (number, end) = (number * 10 + Int(bytes[end] - 48), end + 1)
+                number = number * 10 + Int(bytes[end] - 48)
+                end = end + 1
             }
             let isComplete = end > (isNegative ? 2 : 1) && end < bytes.count && bytes[end] == 13
             return (isComplete ? isNegative ? -number : number : nil, end)
@@ -79,7 +81,8 @@ struct CommandParser {
             guard bytes.count <= lineBytesMax else { throw error("too big inline request") }
             return nil
         }
-        var (rest, words) = (ArraySlice(bytes[..<end]), [ByteString]())
+        var rest = ArraySlice(bytes[..<end])
+        var words = [ByteString]()
         input.moveReaderIndex(to: end + 1)
         while true {
             rest = rest.drop(while: isSpace)
@@ -92,7 +95,8 @@ struct CommandParser {
 
     /// Takes a word of a line. Between double quotes, a backslash begins `\n`, `\xff` and the like.
     private static func word(from line: inout ArraySlice<UInt8>) throws(CommandError) -> [UInt8] {
-        var (word, quote) = ([UInt8](), nil as UInt8?)
+        var word = [UInt8]()
+        var quote = nil as UInt8?
         while let byte = line.popFirst() {
             switch (Unicode.Scalar(byte), quote.map(Unicode.Scalar.init)) {
             case (_, nil) where isSpace(byte): return word

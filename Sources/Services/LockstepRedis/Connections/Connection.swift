@@ -48,7 +48,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private var postponedRead: ChannelHandlerContext?
 
     init(_ channel: any Channel, noteBuffered: @escaping (_ change: Int) -> Void) {
-        (self.channel, self.noteBuffered) = (channel, noteBuffered)
+        self.channel = channel
+        self.noteBuffered = noteBuffered
     }
 
     // MARK: - Commands
@@ -157,7 +158,9 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Closes the socket at once, and drops all that waits.
     func close() {
         guard !exchange(&isClosed, with: true) else { return }
-        (input, parsed, postponedRead) = (ByteBuffer(), [], nil)
+        input = ByteBuffer()
+        parsed = []
+        postponedRead = nil
         channel.close(promise: nil)
         account()
         noteEnd()
@@ -200,7 +203,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
             if input.readerIndex > input.readableBytes { input.discardReadBytes() }
             input.writeImmutableBuffer(unwrapInboundIn(data))
         }
-        (needsInput, lastInput) = (false, .now())
+        needsInput = false
+        lastInput = .now()
         account()
         progress.send()
     }

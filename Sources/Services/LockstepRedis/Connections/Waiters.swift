@@ -20,10 +20,14 @@ final class Waiters {
         /// The reply that `CLIENT UNBLOCK` has chosen: a timeout, or this error.
         var interruption: CommandError??
 
-        fileprivate init(_ keys: Set<Key>, _ kind: ValueKind) { (self.keys, self.kind) = (keys, kind) }
+        fileprivate init(_ keys: Set<Key>, _ kind: ValueKind) {
+            self.keys = keys
+            self.kind = kind
+        }
 
         fileprivate func wake() {
-            (isWoken, wasWoken) = (true, true)
+            isWoken = true
+            wasWoken = true
             signal.send()
         }
     }

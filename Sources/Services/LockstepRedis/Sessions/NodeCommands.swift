@@ -184,9 +184,10 @@ extension Session {
         endTransaction()
         await unsubscribeFromAll()
         mute(false)
-        (database, reply.usesRESP3, labels["name"], isAuthenticated) = (
-            0, false, nil, server.configuration.password == nil
-        )
+        database = 0
+        reply.usesRESP3 = false
+        labels["name"] = nil
+        isAuthenticated = server.configuration.password == nil
         reply.status("RESET")
     }
 

@@ -88,7 +88,8 @@ extension Session {
 
     /// Returns the sessions that pass the filters of `CLIENT LIST` or `CLIENT KILL`, by their numbers.
     private func sessions(matching arguments: inout Arguments, skippingSelf: Bool) throws -> [Session] {
-        var (chosen, skipsSelf) = (server.sessions.values.sorted { $0.id < $1.id }, skippingSelf)
+        var chosen = server.sessions.values.sorted { $0.id < $1.id }
+        var skipsSelf = skippingSelf
         while let filter = arguments.option() {
             let value = try arguments.next()
             switch filter {
@@ -125,7 +126,8 @@ extension Session {
     }
 
     private func unblock(_ arguments: inout Arguments) throws {
-        let (id, isError) = (try arguments.integer(), try !arguments.isEmpty && arguments.choice("ERROR", "TIMEOUT"))
+        let id = try arguments.integer()
+        let isError = try !arguments.isEmpty && arguments.choice("ERROR", "TIMEOUT")
         guard let waiter = server.sessions[id]?.waiter, waiter.isBlocked else { return reply.flag(false) }
         waiter.interruption = .some(
             isError ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil)

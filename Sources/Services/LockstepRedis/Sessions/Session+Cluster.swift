@@ -37,7 +37,8 @@ extension Session {
         case "NODES":
             let lines = try await endpoints().map { endpoint in
                 let slots = endpoint.slots.map { " \($0.lowerBound)-\($0.upperBound - 1)" }.joined()
-                let (address, flags) = (endpoint.address, endpoint.id == ownID ? "myself,master" : "master")
+                let address = endpoint.address
+                let flags = endpoint.id == ownID ? "myself,master" : "master"
                 return "\(endpoint.id) \(address.host):\(address.port)@0 \(flags) - 0 0 0 connected\(slots)\n"
             }
             reply.text(lines.joined())

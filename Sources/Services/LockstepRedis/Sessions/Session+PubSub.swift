@@ -3,7 +3,8 @@ import LockstepStore
 extension Session {
     /// Publishes a message, together with those of the `PUBLISH` commands that have arrived after it.
     func publish(_ command: Command, _ words: [ByteString]) async {
-        var (commands, bytes) = ([words], words.byteCount)
+        var commands = [words]
+        var bytes = words.byteCount
         while !connection.isMuted, let next = connection.availableCommand() {
             bytes += next.byteCount
             // A malformed command is put back, and gets its error in its turn.
@@ -70,9 +71,8 @@ extension Session {
 
     func describeSubscriptions(_ arguments: inout Arguments) async throws {
         let action = try arguments.next().uppercased
-        let (kind, group) = (
-            action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel, server.broadcaster.group
-        )
+        let kind = action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel
+        let group = server.broadcaster.group
         switch action {
         case "NUMPAT": reply.integer(try await group.names(of: .pattern).count)
         case "NUMSUB", "SHARDNUMSUB":

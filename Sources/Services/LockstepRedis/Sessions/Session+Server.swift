@@ -30,7 +30,8 @@ extension Session {
     }
 
     private func fields(of section: String) async -> KeyValuePairs<String, any CustomStringConvertible> {
-        let (sessions, hasShards) = (server.sessions.values, server.dispatcher.hasSeveralShards)
+        let sessions = server.sessions.values
+        let hasShards = server.dispatcher.hasSeveralShards
         switch section {
         case "Server":
             let seconds = Int((ContinuousClock.now - server.started) / .seconds(1))
@@ -93,7 +94,8 @@ extension Session {
 
     /// Returns a line for each database that has keys. Returns no lines if a shard does not answer soon, so that `INFO` works in an outage.
     private func databaseLines() async -> [String] {
-        var (request, shards) = (Request([["info"]]), [[Int]]())
+        var request = Request([["info"]])
+        var shards = [[Int]]()
         let deadline = ContinuousClock.now + .seconds(2)
         request.slot = 0
         while let slot = request.slot {
@@ -151,7 +153,8 @@ extension Session {
     }
 
     func configure(_ arguments: inout Arguments) async throws {
-        let (action, fixed) = (try arguments.next().uppercased, await fixedParameters)
+        let action = try arguments.next().uppercased
+        let fixed = await fixedParameters
         switch action {
         case "GET":
             let patterns = arguments.rest().map { Glob(ByteString($0.excerpt.lowercased())) }
@@ -162,7 +165,8 @@ extension Session {
         case "SET":
             var changed = server.tuning
             while !arguments.isEmpty {
-                let (name, value) = (try arguments.next().excerpt.lowercased(), try arguments.next().excerpt)
+                let name = try arguments.next().excerpt.lowercased()
+                let value = try arguments.next().excerpt
                 guard Self.tuning[name] != nil || fixed[name] == value else {
                     throw CommandError(
                         "CONFIG SET failed (possibly related to argument '\(name)') - Lockstep's store cannot change it: see docs/store/commands.md."

@@ -36,7 +36,9 @@ extension Session {
     private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> (
         [[ByteString]], Command.Flags
     ) {
-        var (commands, flags, bytes) = ([words], first.flags, words.byteCount)
+        var commands = [words]
+        var flags = first.flags
+        var bytes = words.byteCount
         guard case .shard(let shard) = route, !connection.isMuted else { return (commands, flags) }
         while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
             bytes += next.byteCount
@@ -67,7 +69,10 @@ extension Session {
 
     /// Sends a request until at least one of its commands has run or blocks, and passes on the notices of the response.
     func perform(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool) async throws -> Response {
-        var (request, route, asUpdate, caller) = (request, route, asUpdate, Caller(connection: connection))
+        var request = request
+        var route = route
+        var asUpdate = asUpdate
+        let caller = Caller(connection: connection)
         if !subscriber.holdsMessages { connection.flush() }
         while let pause = server.pause, .now() < pause.end, asUpdate || pause.holdsReads {
             try await Task.sleep(for: .milliseconds(10))
@@ -79,7 +84,9 @@ extension Session {
             switch response.stop {
             case .blocked: return response
             case .needsUpdate: asUpdate = true
-            case .needsScripts(let hashes): (request.scripts, asUpdate) = (try await scripts(hashes), true)
+            case .needsScripts(let hashes):
+                request.scripts = try await scripts(hashes)
+                asUpdate = true
             case .elsewhere:
                 server.dispatcher.refreshLayout()
                 if request.watched == nil { request.commands = CommandList(Array(request.commands.prefix(1))) }
@@ -146,7 +153,8 @@ extension Session {
 
     /// Runs a command in each shard, from the first slot to the last, and returns the replies. A slot that moves is covered once.
     private func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [[UInt8]] {
-        var (replies, request) = ([[UInt8]](), request([words]))
+        var replies = [[UInt8]]()
+        var request = request([words])
         request.slot = 0
         while request.slot != nil {
             let route = server.dispatcher.route(for: positions(of: request))
@@ -192,16 +200,20 @@ extension Session {
             for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
         self.waiter = waiter
         defer { server.waiters.remove(self.waiter.take() ?? waiter) }
-        let (writes, start) = (command.flags.contains(.write), NIODeadline.now())
-        var (request, asUpdate) = (request([words]), writes)
+        let writes = command.flags.contains(.write)
+        let start = NIODeadline.now()
+        var request = request([words])
+        var asUpdate = writes
         while true {
-            (waiter.isWoken, waiter.signal.isPending) = (false, false)
+            waiter.isWoken = false
+            waiter.signal.isPending = false
             let route = server.dispatcher.route(for: command.positions(in: words))
             let response = try await perform(request, by: route, asUpdate: asUpdate)
             guard case .blocked(let arguments, let timeout) = response.stop else {
                 return reply.bytes += response.replies
             }
-            (request.commands, request.hasBlocked) = (CommandList([arguments]), true)
+            request.commands = CommandList([arguments])
+            request.hasBlocked = true
             let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
             if asUpdate {
                 waiter.isBlocked = true

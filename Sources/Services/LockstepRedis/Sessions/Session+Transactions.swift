@@ -26,7 +26,11 @@ extension Session {
         connection.heldBytes += keys.map(\.key.name).byteCount
     }
 
-    func endTransaction() { (transaction, watched, connection.heldBytes) = (nil, [], 0) }
+    func endTransaction() {
+        transaction = nil
+        watched = []
+        connection.heldBytes = 0
+    }
 
     /// Runs the commands of shards as one update, and then the commands of this node, such as `INFO`.
     func execute() async throws {

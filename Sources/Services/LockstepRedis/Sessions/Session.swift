@@ -36,9 +36,10 @@ final class Session {
     @exclusivity(unchecked) private var isRunningCommand = false
 
     init(id: Int, _ connection: Connection, _ server: Server) {
-        (self.id, self.connection, self.server, subscriber) = (
-            id, connection, server, Subscribers.Subscriber(connection)
-        )
+        self.id = id
+        self.server = server
+        subscriber = Subscribers.Subscriber(connection)
+        self.connection = connection
         isAuthenticated = server.configuration.password == nil
     }
 
@@ -61,7 +62,8 @@ final class Session {
         while !isLeaving, let words = await connection.nextCommand() {
             let isSkipped = exchange(&skipsNextReply, with: false)
             if isSkipped { mute(true) }
-            (lastActive, server.commandCount) = (.now(), server.commandCount + 1)
+            lastActive = .now()
+            server.commandCount = server.commandCount + 1
             isRunningCommand = true
             await answering { try await handle(words) }
             isRunningCommand = false

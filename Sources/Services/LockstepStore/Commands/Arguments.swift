@@ -4,7 +4,10 @@ package struct Arguments: Sendable {
     package let all: [ByteString]
     package private(set) var index: Int
 
-    package init(_ all: [ByteString], from index: Int = 1) { (self.all, self.index) = (all, index) }
+    package init(_ all: [ByteString], from index: Int = 1) {
+        self.all = all
+        self.index = index
+    }
 
     /// The number of arguments that are left.
     package var count: Int { all.count - index }
@@ -109,15 +112,15 @@ extension ArraySlice {
 extension Range<Int> {
     /// Creates the indices from `first` through `last` that a collection of `count` elements has. -1 is the last element.
     init(_ first: Int, through last: Int, of count: Int) {
-        let (start, end) = (
-            first < 0 ? Swift.max(first + count, 0) : first, last < 0 ? last + count : Swift.min(last, count - 1)
-        )
+        let start = first < 0 ? Swift.max(first + count, 0) : first
+        let end = last < 0 ? last + count : Swift.min(last, count - 1)
         self = start <= end ? start..<end + 1 : 0..<0
     }
 
     /// Returns the first number that meets a condition, which all later numbers must meet too; the upper bound if there is none.
     func partitionPoint(where isReached: (Int) -> Bool) -> Int {
-        var (low, high) = (lowerBound, upperBound)
+        var low = lowerBound
+        var high = upperBound
         while low < high {
             let middle = (low + high) / 2
             if isReached(middle) { high = middle } else { low = middle + 1 }

@@ -54,7 +54,12 @@ package final class Command: Sendable {
         subcommands: [ByteString: Int] = [:],
         run: @escaping @Sendable (Interpreter) throws -> Void
     ) {
-        (self.name, self.arity, self.flags, self.keys, self.awaits, self.run) = (name, arity, flags, keys, awaits, run)
+        self.name = name
+        self.arity = arity
+        self.flags = flags
+        self.keys = keys
+        self.awaits = awaits
+        self.run = run
         self.subcommands = subcommands
     }
 

@@ -52,7 +52,8 @@ package struct CommandList: Sendable, Sequence {
 
         /// Reads a number that is not above the number of bytes after it.
         private static func number(in bytes: UnsafeRawBufferPointer, at offset: inout Int) -> Int? {
-            var (number, shift) = (0, 0)
+            var number = 0
+            var shift = 0
             while offset < bytes.count, shift < 35 {
                 let byte = bytes[offset]
                 (number, shift, offset) = (number | Int(byte & 127) << shift, shift + 7, offset + 1)

@@ -71,12 +71,14 @@ extension Interpreter {
     }
 
     fileprivate func getBit() throws {
-        let (key, bit) = (try arguments.next(), BitField(offset: try bitOffset()))
+        let key = try arguments.next()
+        let bit = BitField(offset: try bitOffset())
         reply.integer(bit.value(in: try keys.string(key) ?? StringValue()))
     }
 
     fileprivate func setBit() throws {
-        let (key, bit) = (try arguments.next(), BitField(offset: try bitOffset()))
+        let key = try arguments.next()
+        let bit = BitField(offset: try bitOffset())
         guard let value = try arguments.next().integer, value == 0 || value == 1 else {
             throw CommandError("bit is not an integer or out of range")
         }
@@ -116,8 +118,10 @@ extension Interpreter {
     }
 
     fileprivate func countBits() throws {
-        let (key, range) = (try arguments.next(), try bitRange())
-        let (string, ends) = (try keys.string(key) ?? StringValue(), arguments.all.dropFirst(2).compactMap(\.integer))
+        let key = try arguments.next()
+        let range = try bitRange()
+        let string = try keys.string(key) ?? StringValue()
+        let ends = arguments.all.dropFirst(2).compactMap(\.integer)
         guard ends.count < 2 || ends[0] >= 0 || ends[0] <= ends[1] else { return reply.integer(0) }
         var count = 0
         forEachByte(of: string, in: range(string.count)) { _, byte in
@@ -128,9 +132,11 @@ extension Interpreter {
     }
 
     fileprivate func findBit() throws {
-        let (key, bit) = (try arguments.next(), try arguments.integer())
+        let key = try arguments.next()
+        let bit = try arguments.integer()
         guard bit == 0 || bit == 1 else { throw CommandError("The bit argument must be 1 or 0.") }
-        let (hasEnd, range) = (arguments.count > 1, try bitRange())
+        let hasEnd = arguments.count > 1
+        let range = try bitRange()
         guard let string = try keys.string(key) else { return reply.integer(-bit) }
         let bits = range(string.count)
         // Without an end, the string counts as followed by zeros.
@@ -143,13 +149,15 @@ extension Interpreter {
     }
 
     fileprivate func combineBits() throws {
-        let (operation, destination) = (arguments.option(), try arguments.next())
+        let operation = arguments.option()
+        let destination = try arguments.next()
         guard ["AND", "OR", "XOR", "NOT"].contains(operation) else { throw CommandError.syntax }
         guard operation != "NOT" || arguments.count == 1 else {
             throw CommandError("BITOP NOT must be called with a single source key.")
         }
         let sources = try arguments.rest().map { try keys.string($0) ?? StringValue() }
-        let (isAnd, isOr) = (operation == "AND", operation == "OR")
+        let isAnd = operation == "AND"
+        let isOr = operation == "OR"
         var result = [UInt8](repeating: isAnd || operation == "NOT" ? .max : 0, count: sources.map(\.count).max() ?? 0)
         for source in sources {
             source.whole.withBytes { bytes in
@@ -226,7 +234,8 @@ extension Interpreter {
     fileprivate func addToEstimate() throws {
         let key = try arguments.next()
         let former = try estimate(key)
-        var (estimate, isChanged) = (former ?? HyperLogLog(), former == nil)
+        var estimate = former ?? HyperLogLog()
+        var isChanged = former == nil
         for element in arguments.rest() where estimate.add(element) { isChanged = true }
         if isChanged { try keys.update(key, to: Value(estimate.string)) }
         reply.flag(isChanged)

@@ -50,9 +50,11 @@ extension Interpreter {
     fileprivate func manageGroup() throws {
         let action = try arguments.next().uppercased
         if isAtMemoryLimit, !isNested, action.starts(with: "CREATE".utf8) { throw CommandError.outOfMemory }
-        let (key, name) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let name = try arguments.next()
         let operand = arguments.isEmpty ? "" : try arguments.next()
-        var (createsStream, readCount) = (false, nil as Int?)
+        var createsStream = false
+        var readCount = nil as Int?
         while let option = arguments.option() {
             if option == "MKSTREAM", action == "CREATE" {
                 createsStream = true
@@ -167,22 +169,27 @@ extension Interpreter {
     }
 
     fileprivate func acknowledge() throws {
-        let (key, name) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let name = try arguments.next()
         guard try keys.container(key, Stream.self)?.groups[name] != nil else { return reply.integer(0) }
         let ids = try arguments.rest().map { try StreamID($0) }
         reply.integer(try changeGroup(name, of: key, or: .syntax) { group, _ in ids.count { group.acknowledge($0) } })
     }
 
     fileprivate func listPending() throws {
-        let (key, name) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let name = try arguments.next()
         guard arguments.isEmpty || (3...6).contains(arguments.count) else { throw CommandError.syntax }
         let group = {
             try self.keys.container(key, Stream.self)?.groups[name] ?? CommandError.noGroup(name, orKey: key).thrown()
         }
         guard !arguments.isEmpty else { return summarizePending(of: try group()) }
         let idle = arguments.accept("IDLE") ? try arguments.integer() : 0
-        let (first, last, count) = (try arguments.next(), try arguments.next(), max(0, try arguments.integer()))
-        let (start, end) = (try StreamID(bound: first, isEnd: false), try StreamID(bound: last, isEnd: true))
+        let first = try arguments.next()
+        let last = try arguments.next()
+        let count = max(0, try arguments.integer())
+        let start = try StreamID(bound: first, isEnd: false)
+        let end = try StreamID(bound: last, isEnd: true)
         let consumer = arguments.isEmpty ? nil : try arguments.next()
         var chosen: [(key: StreamID, value: ConsumerGroup.Pending)] = []
         for entry in try group().pending.range(start, through: end) {
@@ -221,14 +228,20 @@ extension Interpreter {
     }
 
     fileprivate func claim() throws {
-        let (key, name, consumer) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let name = try arguments.next()
+        let consumer = try arguments.next()
         try changeGroup(name, of: key, or: .noGroup(name, orKey: key)) { group, stream in
             func number(_ name: String) throws -> Int {
                 try arguments.integer(or: CommandError("Invalid \(name) argument for XCLAIM"))
             }
             let leastIdle = try number("min-idle-time")
-            var (ids, time, deliveries, lastID) = ([StreamID](), keys.now, -1, StreamID.min)
-            var (forces, justIDs) = (false, false)
+            var ids = [StreamID]()
+            var time = keys.now
+            var deliveries = -1
+            var lastID = StreamID.min
+            var forces = false
+            var justIDs = false
             // The first word that is no identifier begins the options, and an unknown option is refused.
             while !arguments.isEmpty, let id = try? StreamID(arguments.all[arguments.index]) {
                 ids.append(id)
@@ -266,10 +279,13 @@ extension Interpreter {
     }
 
     fileprivate func claimIdle() throws {
-        let (key, name, consumer) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let name = try arguments.next()
+        let consumer = try arguments.next()
         let leastIdle = try arguments.integer(or: CommandError("Invalid min-idle-time argument for XAUTOCLAIM"))
         let start = try StreamID(bound: arguments.next(), isEnd: false)
-        var (count, justIDs) = (100, false)
+        var count = 100
+        var justIDs = false
         while !arguments.isEmpty {
             if try arguments.choice("JUSTID", "COUNT") {
                 justIDs = true
@@ -280,7 +296,9 @@ extension Interpreter {
         }
         try changeGroup(name, of: key, or: .noGroup(name, orKey: key)) { group, stream in
             group.note(consumer, at: keys.now)
-            var (claimed, deleted, candidates) = ([StreamID](), [StreamID](), group.pending[start...])
+            var claimed = [StreamID]()
+            var deleted = [StreamID]()
+            var candidates = group.pending[start...]
             // As in Redis, one call looks at ten times as many entries as it may claim.
             for _ in 0..<10 * count {
                 guard claimed.count + deleted.count < count, let (id, former) = candidates.popFirst() else { break }
@@ -303,7 +321,8 @@ extension Interpreter {
     // MARK: - XINFO
 
     fileprivate func describeStream() throws {
-        let (subject, key) = (try arguments.next().uppercased, try arguments.next())
+        let subject = try arguments.next().uppercased
+        let key = try arguments.next()
         guard let stream = try keys.container(key, Stream.self) else { throw CommandError.noSuchKey }
         switch subject {
         case "GROUPS":

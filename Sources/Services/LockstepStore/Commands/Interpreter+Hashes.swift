@@ -41,7 +41,8 @@ extension Interpreter {
 
     /// Returns the number of new fields.
     fileprivate func setFields() throws -> Int {
-        let (key, words) = (try arguments.next(), arguments.rest())
+        let key = try arguments.next()
+        let words = arguments.rest()
         guard words.count.isMultiple(of: 2) else { throw CommandError.arity(of: arguments.commandName) }
         return try keys.change(key, HashValue.self) { hash in words.pairs.count { hash.set($0, to: $1) } }
     }
@@ -52,7 +53,9 @@ extension Interpreter {
     }
 
     fileprivate func setFieldIfAbsent() throws {
-        let (key, field, value) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let field = try arguments.next()
+        let value = try arguments.next()
         reply.flag(try keys.change(key, HashValue.self) { $0[field] == nil && $0.set(field, to: value) })
     }
 
@@ -63,12 +66,15 @@ extension Interpreter {
     }
 
     fileprivate func deleteFields() throws {
-        let (key, fields) = (try arguments.next(), arguments.rest())
+        let key = try arguments.next()
+        let fields = arguments.rest()
         reply.integer(try keys.change(key, HashValue.self) { hash in fields.count { hash.remove($0) } })
     }
 
     fileprivate func incrementField() throws {
-        let (key, field, increment) = (try arguments.next(), try arguments.next(), try arguments.integer())
+        let key = try arguments.next()
+        let field = try arguments.next()
+        let increment = try arguments.integer()
         try keys.change(key, HashValue.self) { hash in
             guard let counter = (hash[field] ?? "0").integer else { throw CommandError("hash value is not an integer") }
             let sum = try Self.sum(counter, increment)
@@ -78,7 +84,9 @@ extension Interpreter {
     }
 
     fileprivate func incrementFieldByFloat() throws {
-        let (key, field, increment) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let field = try arguments.next()
+        let increment = try arguments.next()
         guard let number = increment.double else { throw CommandError.notFloat }
         guard number.isFinite else { throw CommandError("value is NaN or Infinity") }
         try keys.change(key, HashValue.self) { hash in
@@ -121,7 +129,8 @@ extension Interpreter {
     }
 
     fileprivate func scanFields() throws {
-        let (hash, options) = (try nextHash(), try ScanOptions(&arguments, extra: "NOVALUES"))
+        let hash = try nextHash()
+        let options = try ScanOptions(&arguments, extra: "NOVALUES")
         scan(hash.fields, options, small: { hash.pairs.map(\.field) }, value: \.value)
     }
 
@@ -151,11 +160,13 @@ extension Interpreter {
     }
 
     fileprivate func expireFields(_ form: DeadlineForm) throws {
-        let (key, time) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let time = try arguments.next()
         var condition = DeadlineCondition()
         while !arguments.isEmpty, condition.add(arguments.all[arguments.index].uppercased) { _ = try arguments.next() }
         try condition.check()
-        let (fields, deadline) = (try listedFields(), try deadline(time, form, atLeast: 0))
+        let fields = try listedFields()
+        let deadline = try deadline(time, form, atLeast: 0)
         try keys.change(key, HashValue.self) { hash in
             let results = fields.map { field in
                 guard hash[field] != nil else { return -2 }
@@ -168,7 +179,8 @@ extension Interpreter {
     }
 
     fileprivate func persistFields() throws {
-        let (key, fields) = (try arguments.next(), try listedFields())
+        let key = try arguments.next()
+        let fields = try listedFields()
         try keys.change(key, HashValue.self) { hash in
             reply.array(fields.count)
             for field in fields {
@@ -179,14 +191,16 @@ extension Interpreter {
     }
 
     fileprivate func readFieldDeadlines(_ form: DeadlineForm) throws {
-        let (key, fields) = (try arguments.next(), try listedFields())
+        let key = try arguments.next()
+        let fields = try listedFields()
         let hash = try keys.container(key) ?? HashValue()
         reply.integers(
             fields.map { hash[$0] == nil ? -2 : hash.deadline(of: $0).map { form.number($0, now: keys.now) } ?? -1 })
     }
 
     fileprivate func getAndDeleteFields() throws {
-        let (key, fields) = (try arguments.next(), try listedFields())
+        let key = try arguments.next()
+        let fields = try listedFields()
         try keys.change(key, HashValue.self) { hash in
             reply.array(fields.count)
             for field in fields {
@@ -197,8 +211,10 @@ extension Interpreter {
     }
 
     fileprivate func getAndExpireFields() throws {
-        let (key, deadline) = (try arguments.next(), try fieldDeadline())
-        let (changes, fields) = (deadline != nil || arguments.accept("PERSIST"), try listedFields())
+        let key = try arguments.next()
+        let deadline = try fieldDeadline()
+        let changes = deadline != nil || arguments.accept("PERSIST")
+        let fields = try listedFields()
         try keys.change(key, HashValue.self) { hash in
             reply.array(fields.count)
             for field in fields {
@@ -210,7 +226,8 @@ extension Interpreter {
 
     fileprivate func setExpiringFields() throws {
         let key = try arguments.next()
-        var (deadline, keepsDeadlines) = (nil as Int?, false)
+        var deadline = nil as Int?
+        var keepsDeadlines = false
         var (keyMustExist, fieldsMustExist): (Bool?, Bool?)
         while !arguments.isEmpty, arguments.all[arguments.index].uppercased != "FIELDS" {
             if deadline == nil, !keepsDeadlines, let stated = try fieldDeadline() {

@@ -112,7 +112,8 @@ extension Interpreter {
     }
 
     fileprivate func rename(replacing: Bool) throws {
-        let (source, destination) = (try arguments.next(), try arguments.next())
+        let source = try arguments.next()
+        let destination = try arguments.next()
         guard let entry = try keys.entry(source) else { throw CommandError.noSuchKey }
         let isMoved = try source != destination && copy(entry, to: destination, in: keys.database, replacing: replacing)
         if isMoved { try keys.remove(source) }
@@ -122,8 +123,10 @@ extension Interpreter {
     private static let sameObjects = CommandError("source and destination objects are the same")
 
     fileprivate func copy() throws {
-        let (source, destination) = (try arguments.next(), try arguments.next())
-        var (database, replacing) = (keys.database, false)
+        let source = try arguments.next()
+        let destination = try arguments.next()
+        var database = keys.database
+        var replacing = false
         while !arguments.isEmpty {
             if try arguments.choice("DB", "REPLACE") { database = try arguments.database() } else { replacing = true }
         }
@@ -137,7 +140,8 @@ extension Interpreter {
     }
 
     fileprivate func move() throws {
-        let (key, database) = (try arguments.next(), try arguments.database())
+        let key = try arguments.next()
+        let database = try arguments.database()
         guard database != keys.database else { throw Self.sameObjects }
         reply.flag(
             try keys.entry(key).map { try copy($0, to: key, in: database, replacing: false) && keys.remove(key) }
@@ -174,7 +178,8 @@ extension Interpreter {
     // MARK: - Deadlines
 
     fileprivate func expire(_ form: DeadlineForm) throws {
-        let (key, time) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let time = try arguments.next()
         var condition = DeadlineCondition()
         for option in arguments.rest() where !condition.add(option.uppercased) {
             throw CommandError("Unsupported option \(option.excerpt)")
@@ -220,7 +225,8 @@ extension Interpreter {
         _ map: ReplicatedMap<ByteString, Element>, _ options: ScanOptions, small: () -> [ByteString],
         value: ((Element) -> ByteString)? = nil
     ) {
-        var (names, next) = (map.count <= 128 ? small() : [], nil as UInt64?)
+        var names = map.count <= 128 ? small() : []
+        var next = nil as UInt64?
         if map.count > 128 {
             next = ScanCursor.walk(map.ranks(ofDigests: options.start ... .max), while: { $0 < options.count }) {
                 map.entry(at: $0).digest
@@ -236,7 +242,8 @@ extension Interpreter {
     }
 
     fileprivate func listKeys() throws {
-        let (pattern, ranks) = (Glob(try arguments.next()), keys.indices(in: try coveredSlots()))
+        let pattern = Glob(try arguments.next())
+        let ranks = keys.indices(in: try coveredSlots())
         let entries = AnySequence(keys.entries).dropFirst(ranks.lowerBound.rank).prefix(ranks.count)
         reply.strings(entries.compactMap { keys.isLive($0.value) && pattern.matches($0.key) ? $0.key : nil })
     }

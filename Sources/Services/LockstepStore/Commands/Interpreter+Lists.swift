@@ -58,7 +58,8 @@ extension ListValue {
 
 extension Interpreter {
     fileprivate func push(atHead: Bool, creates: Bool = true) throws {
-        let (key, elements) = (try arguments.next(), arguments.rest())
+        let key = try arguments.next()
+        let elements = arguments.rest()
         try keys.change(key, ListValue.self) { list in
             if creates || !list.isEmpty { for element in elements { list.push(element, atHead: atHead) } }
             reply.integer(list.count)
@@ -76,7 +77,8 @@ extension Interpreter {
     }
 
     fileprivate func popOrBlock(atHead: Bool) throws {
-        let (names, timeout) = (try arguments.next(arguments.count - 1), try arguments.timeout())
+        let names = try arguments.next(arguments.count - 1)
+        let timeout = try arguments.timeout()
         guard let key = try firstPresent(names, ListValue.self) else { return try block(on: names, for: timeout) }
         reply.strings(try [key] + keys.change(key, ListValue.self) { $0.pop(1, atHead: atHead) })
     }
@@ -114,7 +116,8 @@ extension Interpreter {
     }
 
     fileprivate func moveElement(namesEnds: Bool) throws {
-        let (source, destination) = (try arguments.next(), try arguments.next())
+        let source = try arguments.next()
+        let destination = try arguments.next()
         let fromHead = try namesEnds && arguments.choice("LEFT", "RIGHT")
         let toHead = try !namesEnds || arguments.choice("LEFT", "RIGHT")
         let blocks = !arguments.isEmpty
@@ -135,14 +138,19 @@ extension Interpreter {
     }
 
     fileprivate func getElements() throws {
-        let (key, first, last) = (try arguments.next(), try arguments.integer(), try arguments.integer())
+        let key = try arguments.next()
+        let first = try arguments.integer()
+        let last = try arguments.integer()
         let list = try keys.container(key) ?? ListValue()
         reply.strings(list[Range(first, through: last, of: list.count)])
     }
 
     fileprivate func findElements() throws {
-        let (key, element) = (try arguments.next(), try arguments.next())
-        var (rank, count, length) = (1, nil as Int?, 0)
+        let key = try arguments.next()
+        let element = try arguments.next()
+        var rank = 1
+        var count = nil as Int?
+        var length = 0
         while let option = arguments.option() {
             switch option {
             case "RANK": rank = try arguments.negatableInteger()
@@ -177,8 +185,10 @@ extension Interpreter {
     }
 
     fileprivate func insertElement() throws {
-        let (key, isBefore) = (try arguments.next(), try arguments.choice("BEFORE", "AFTER"))
-        let (pivot, element) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let isBefore = try arguments.choice("BEFORE", "AFTER")
+        let pivot = try arguments.next()
+        let element = try arguments.next()
         try keys.change(key, ListValue.self) { list in
             guard let index = list.firstIndex(of: pivot) else { return reply.integer(list.isEmpty ? 0 : -1) }
             list.insert(element, at: isBefore ? index : index + 1)
@@ -187,7 +197,9 @@ extension Interpreter {
     }
 
     fileprivate func removeElements() throws {
-        let (key, count, element) = (try arguments.next(), try arguments.negatableInteger(), try arguments.next())
+        let key = try arguments.next()
+        let count = try arguments.negatableInteger()
+        let element = try arguments.next()
         try keys.change(key, ListValue.self) { list in
             let found = list.indices(of: element, fromHead: count >= 0, limit: count == 0 ? .max : abs(count))
             if let first = found.min(), let last = found.max() {
@@ -198,7 +210,9 @@ extension Interpreter {
     }
 
     fileprivate func trimList() throws {
-        let (key, first, last) = (try arguments.next(), try arguments.integer(), try arguments.integer())
+        let key = try arguments.next()
+        let first = try arguments.integer()
+        let last = try arguments.integer()
         try keys.change(key, ListValue.self) { list in
             let kept = Range(first, through: last, of: list.count)
             guard kept.count > list.count / 2 else { return list = ListValue(list[kept]) }

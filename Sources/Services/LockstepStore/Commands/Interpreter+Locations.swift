@@ -19,7 +19,8 @@ extension Command {
 
 extension Arguments {
     fileprivate mutating func location() throws -> Location {
-        let (longitude, latitude) = (try double(), try double())
+        let longitude = try double()
+        let latitude = try double()
         guard Location.longitudes.contains(longitude), Location.latitudes.contains(latitude) else {
             throw CommandError(
                 "invalid longitude,latitude pair \(ByteString(longitude, decimals: 6)),\(ByteString(latitude, decimals: 6))"
@@ -68,7 +69,8 @@ private struct LocationSearch {
             case "STOREDIST" where name == "geosearchstore": flags.insert(option)
             case "STORE", "STOREDIST":
                 guard !isSearch, !name.hasSuffix("_ro") else { throw CommandError.syntax }
-                (destination, flags) = (try arguments.next(), flags.subtracting(["STOREDIST"]).union([option]))
+                destination = try arguments.next()
+                flags = flags.subtracting(["STOREDIST"]).union([option])
             case "ASC", "DESC": isDescending = option == "DESC"
             case "COUNT": count = try arguments.integer()
             case "FROMMEMBER" where isSearch && center == nil: centerMember = try arguments.next()
@@ -126,10 +128,10 @@ private struct LocationSearch {
             rank($0.lowerBound)..<rank($0.upperBound)
         }
         var found = ranks.compactMap { rank -> (element: SortedSet.Element, distance: Double)? in
-            let (element, place) = (set[rank: rank], Location(score: set[rank: rank].score))
-            let (corner, distance) = (
-                Location(longitude: center.longitude, latitude: place.latitude), center.distance(to: place)
-            )
+            let element = set[rank: rank]
+            let place = Location(score: set[rank: rank].score)
+            let corner = Location(longitude: center.longitude, latitude: place.latitude)
+            let distance = center.distance(to: place)
             let isInside =
                 reach.isBox
                 ? corner.distance(to: center) <= reach.north && corner.distance(to: place) <= reach.east
@@ -173,7 +175,8 @@ extension Interpreter {
     }
 
     fileprivate func getDistance() throws {
-        let (key, members) = (try arguments.next(), try arguments.next(2))
+        let key = try arguments.next()
+        let members = try arguments.next(2)
         let unit = arguments.isEmpty ? 1 : try arguments.unit()
         try arguments.finish()
         let set = try keys.container(key) ?? SortedSet()
@@ -183,7 +186,8 @@ extension Interpreter {
 
     fileprivate func searchLocations() throws {
         let search = try LocationSearch(arguments.all)
-        let (found, details) = (try search.results(in: keys.container(search.source) ?? SortedSet()), search.details)
+        let found = try search.results(in: keys.container(search.source) ?? SortedSet())
+        let details = search.details
         if let destination = search.destination {
             let stored = found.map { search.flags.contains("STOREDIST") ? .init(score: $1, member: $0.member) : $0 }
             try keys.replace(destination, by: SortedSet(stored))

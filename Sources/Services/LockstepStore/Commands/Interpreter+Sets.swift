@@ -33,12 +33,15 @@ extension Interpreter {
 
     /// Replies with the number of members for which `change` returns true.
     fileprivate func changeMembers(_ change: (inout SetValue, ByteString) -> Bool) throws {
-        let (key, members) = (try arguments.next(), arguments.rest())
+        let key = try arguments.next()
+        let members = arguments.rest()
         reply.integer(try keys.change(key, SetValue.self) { set in members.count { change(&set, $0) } })
     }
 
     fileprivate func moveMember() throws {
-        let (source, destination, member) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let source = try arguments.next()
+        let destination = try arguments.next()
+        let member = try arguments.next()
         guard let isMember = try keys.container(source, SetValue.self)?.contains(member) else {
             return reply.flag(false)
         }
@@ -74,7 +77,8 @@ extension Interpreter {
     }
 
     fileprivate func scanMembers() throws {
-        let (set, options) = (try nextSet(), try ScanOptions(&arguments, extra: nil))
+        let set = try nextSet()
+        let options = try ScanOptions(&arguments, extra: nil)
         scan(set.numbers, options, small: { set.members })
     }
 
@@ -112,7 +116,8 @@ extension Interpreter {
         guard count <= arguments.count else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
-        let (names, limit) = (try arguments.next(count), try cardinalityLimit())
+        let names = try arguments.next(count)
+        let limit = try cardinalityLimit()
         reply.integer(min(limit, try combine(names, by: .intersection).count))
     }
 }

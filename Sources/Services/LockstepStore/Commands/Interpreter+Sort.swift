@@ -2,8 +2,10 @@
 struct SortOptions {
     var (weights, destination): (ByteString?, ByteString?)
     var projections: [ByteString] = []
-    var (offset, count) = (0, -1)
-    var (isDescending, isAlphabetical) = (false, false)
+    var offset = 0
+    var count = -1
+    var isDescending = false
+    var isAlphabetical = false
 
     init(_ words: [ByteString], mayStore: Bool) throws(CommandError) {
         var arguments = Arguments(words, from: 2)

@@ -72,7 +72,8 @@ private struct ScoreRange {
             return
         }
         let bound = measure == .score ? Self.scoreBound : Self.memberBound
-        let (low, high) = (try bound(isReversed ? end : start, false), try bound(isReversed ? start : end, true))
+        let low = try bound(isReversed ? end : start, false)
+        let high = try bound(isReversed ? start : end, true)
         ranks = { low($0)..<max(low($0), high($0)) }
     }
 
@@ -134,8 +135,11 @@ extension Interpreter {
             if !options.contains(option) { options.append(option) }
         }
         guard !arguments.isEmpty, arguments.count.isMultiple(of: 2) else { throw CommandError.syntax }
-        let (adds, updates, increments) = (!options.contains("XX"), !options.contains("NX"), options.contains("INCR"))
-        let (rises, falls) = (!options.contains("LT"), !options.contains("GT"))
+        let adds = !options.contains("XX")
+        let updates = !options.contains("NX")
+        let increments = options.contains("INCR")
+        let rises = !options.contains("LT")
+        let falls = !options.contains("GT")
         guard adds || updates else { throw CommandError("XX and NX options at the same time are not compatible") }
         guard [updates, rises, falls].count(where: !) <= 1 else {
             throw CommandError("GT, LT, and/or NX options at the same time are not compatible")
@@ -147,7 +151,9 @@ extension Interpreter {
             (score: try $0.double ?? CommandError.notFloat.thrown(), member: $1)
         }
         try keys.change(key, SortedSet.self) { set in
-            var (added, changed, result) = (0, 0, nil as Double?)
+            var added = 0
+            var changed = 0
+            var result = nil as Double?
             for (stated, member) in elements {
                 let former = set[member]
                 guard former == nil ? adds : updates else { continue }
@@ -164,7 +170,8 @@ extension Interpreter {
     }
 
     fileprivate func removeScores() throws {
-        let (key, members) = (try arguments.next(), arguments.rest())
+        let key = try arguments.next()
+        let members = arguments.rest()
         reply.integer(try keys.change(key, SortedSet.self) { set in members.count { set.remove($0) } })
     }
 
@@ -176,7 +183,9 @@ extension Interpreter {
 
     fileprivate func getRank(isReversed: Bool) throws {
         guard arguments.count <= 3 else { throw CommandError.arity(of: arguments.commandName) }
-        let (key, member, withScore) = (try arguments.next(), try arguments.next(), arguments.accept("WITHSCORE"))
+        let key = try arguments.next()
+        let member = try arguments.next()
+        let withScore = arguments.accept("WITHSCORE")
         try arguments.finish()
         guard let set = try keys.container(key, SortedSet.self), let score = set[member] else {
             return withScore ? reply.nullArray() : reply.null()
@@ -194,19 +203,22 @@ extension Interpreter {
     }
 
     fileprivate func scanScores() throws {
-        let (set, options) = (try nextSortedSet(), try ScanOptions(&arguments, extra: "NOSCORES"))
+        let set = try nextSortedSet()
+        let options = try ScanOptions(&arguments, extra: "NOSCORES")
         scan(set.scores, options, small: { set.elements.map(\.member) }, value: ByteString.init(score:))
     }
 
     // MARK: - Ranges
 
     fileprivate func countRange(by measure: ScoreRange.Measure) throws {
-        let (key, range) = (try arguments.next(), try ScoreRange(arguments.next(), arguments.next(), by: measure))
+        let key = try arguments.next()
+        let range = try ScoreRange(arguments.next(), arguments.next(), by: measure)
         reply.integer(try keys.container(key).map(range.ranks)?.count ?? 0)
     }
 
     fileprivate func removeRange(by measure: ScoreRange.Measure) throws {
-        let (key, range) = (try arguments.next(), try ScoreRange(arguments.next(), arguments.next(), by: measure))
+        let key = try arguments.next()
+        let range = try ScoreRange(arguments.next(), arguments.next(), by: measure)
         try keys.change(key, SortedSet.self) { set in
             let ranks = range.ranks(set)
             for rank in ranks.reversed() { set.remove(set[rank: rank].member) }
@@ -217,8 +229,14 @@ extension Interpreter {
     /// Runs a command that reads a range. `measure` and `isReversed` are nil if its options state them.
     fileprivate func getRange(by measure: ScoreRange.Measure?, isReversed: Bool?, stores: Bool = false) throws {
         let destination = stores ? try arguments.next() : nil
-        let (key, start, end) = (try arguments.next(), try arguments.next(), try arguments.next())
-        var (measure, isReversed, withScores, offset, count) = (measure, isReversed, false, 0, -1)
+        let key = try arguments.next()
+        let start = try arguments.next()
+        let end = try arguments.next()
+        var measure = measure
+        var isReversed = isReversed
+        var withScores = false
+        var offset = 0
+        var count = -1
         while let option = arguments.option() {
             switch option {
             case "WITHSCORES" where !stores: withScores = true
@@ -239,9 +257,9 @@ extension Interpreter {
         }
         let range = try ScoreRange(start, end, by: measure ?? .rank, isReversed: isReversed == true)
         let set = try keys.container(key) ?? SortedSet()
-        let (ranks, skipped, limit) = (
-            range.ranks(set), isByRank ? 0 : offset < 0 ? .max : offset, count < 0 ? .max : count
-        )
+        let ranks = range.ranks(set)
+        let skipped = isByRank ? 0 : offset < 0 ? .max : offset
+        let limit = count < 0 ? .max : count
         let chosen =
             isReversed == true
             ? ranks.dropLast(skipped).suffix(limit).reversed() : Array(ranks.dropFirst(skipped).prefix(limit))
@@ -270,7 +288,8 @@ extension Interpreter {
     }
 
     fileprivate func popScoreOrBlock(isLowest: Bool) throws {
-        let (names, timeout) = (try arguments.next(arguments.count - 1), try arguments.timeout())
+        let names = try arguments.next(arguments.count - 1)
+        let timeout = try arguments.timeout()
         guard let key = try firstPresent(names, SortedSet.self) else { return try block(on: names, for: timeout) }
         reply.array(3)
         reply.string(key)
@@ -341,7 +360,9 @@ extension Interpreter {
 
     fileprivate func combineScores(_ operation: SetOperation, stores: Bool) throws {
         let destination = stores ? try arguments.next() : nil
-        var (sources, withScores, aggregate) = (try sources(), false, "SUM" as ByteString)
+        var sources = try sources()
+        var withScores = false
+        var aggregate = "SUM" as ByteString
         while let option = arguments.option() {
             switch option {
             case "WEIGHTS" where operation != .difference && arguments.count >= sources.count:
@@ -361,7 +382,8 @@ extension Interpreter {
     }
 
     fileprivate func countCommonScores() throws {
-        let (sources, limit) = (try sources(), try cardinalityLimit())
+        let sources = try sources()
+        let limit = try cardinalityLimit()
         reply.integer(min(limit, Self.combine(sources, by: .intersection, max).count))
     }
 }

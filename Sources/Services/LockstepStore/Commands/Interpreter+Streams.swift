@@ -104,7 +104,8 @@ struct StreamRead {
     let ids: ArraySlice<ByteString>
 
     init(_ words: [ByteString]) throws(CommandError) {
-        let (name, isOfGroup) = (words[0].description.lowercased(), words[0].count > 5)
+        let name = words[0].description.lowercased()
+        let isOfGroup = words[0].count > 5
         var arguments = Arguments(words)
         while arguments.count < 2 || !arguments.accept("STREAMS") {
             switch arguments.option() {
@@ -114,7 +115,8 @@ struct StreamRead {
             case "BLOCK":
                 let stated = try arguments.integer(or: CommandError("timeout is not an integer or out of range"))
                 guard stated >= 0 else { throw CommandError("timeout is negative") }
-                (blocks, timeout) = (true, stated == 0 ? nil : stated)
+                blocks = true
+                timeout = stated == 0 ? nil : stated
             case "GROUP" where isOfGroup: reader = (try arguments.next(), try arguments.next())
             case "NOACK" where isOfGroup: skipsAcknowledgment = true
             case let option? where option == "NOACK" || option == "GROUP" && arguments.count > 1:
@@ -128,7 +130,8 @@ struct StreamRead {
             )
         }
         guard !isOfGroup || reader != nil else { throw CommandError("Missing GROUP option for XREADGROUP") }
-        (keys, ids) = (try arguments.next(arguments.count / 2), arguments.rest())
+        keys = try arguments.next(arguments.count / 2)
+        ids = arguments.rest()
     }
 
     /// Returns no keys for a malformed command, which gets its error when it runs.
@@ -167,7 +170,9 @@ extension Interpreter {
 
     fileprivate func addEntry() throws {
         let key = try arguments.next()
-        var (trimming, creates, identity) = (Trimming(), true, nil as (producer: ByteString, token: ByteString)?)
+        var trimming = Trimming()
+        var creates = true
+        var identity = nil as (producer: ByteString, token: ByteString)?
         while true {
             if arguments.accept("NOMKSTREAM") {
                 creates = false
@@ -178,7 +183,8 @@ extension Interpreter {
             }
         }
         guard !arguments.isEmpty else { throw CommandError.arity(of: "xadd") }
-        let (text, fields) = (try arguments.next(), Array(arguments.rest()))
+        let text = try arguments.next()
+        let fields = Array(arguments.rest())
         let lacksSequence = text.count > 2 && text.suffix(2).elementsEqual("-*".utf8)
         let stated = text == "*" ? nil : try StreamID(lacksSequence ? ByteString(text.bytes.dropLast() + [48]) : text)
         try trimming.check()
@@ -201,7 +207,9 @@ extension Interpreter {
             guard id >= next else {
                 throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
             }
-            (stream.entries[id], stream.lastID, stream.addedCount) = (fields, id, stream.addedCount + 1)
+            stream.addedCount = stream.addedCount + 1
+            stream.entries[id] = fields
+            stream.lastID = id
             if let (producer, token) = identity {
                 stream.receipts[producer] =
                     stream.receipts[producer, default: []].suffix(Self.receiptsMax - 1) + [.init(token: token, id: id)]
@@ -238,7 +246,8 @@ extension Interpreter {
     static let statedCountMax = 1 << 62
 
     fileprivate func setLastID() throws {
-        let (key, id) = (try arguments.next(), try StreamID(arguments.next()))
+        let key = try arguments.next()
+        let id = try StreamID(arguments.next())
         var (addedCount, deletedID): (Int?, StreamID?)
         while !arguments.isEmpty {
             if try arguments.choice("ENTRIESADDED", "MAXDELETEDID") {
@@ -262,14 +271,17 @@ extension Interpreter {
             guard addedCount ?? .max >= stream.entries.count else {
                 throw CommandError("The entries_added specified in XSETID is smaller than the target stream length")
             }
-            (stream.lastID, stream.addedCount) = (id, addedCount ?? stream.addedCount)
+            stream.addedCount = addedCount ?? stream.addedCount
+            stream.lastID = id
             if let deletedID, deletedID != .min { stream.greatestDeletedID = deletedID }
         }
         reply.ok()
     }
 
     fileprivate func getEntries(isReversed: Bool) throws {
-        let (key, first, second) = (try arguments.next(), try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let first = try arguments.next()
+        let second = try arguments.next()
         let start = try StreamID(bound: isReversed ? second : first, isEnd: false)
         let end = try StreamID(bound: isReversed ? first : second, isEnd: true)
         var count = Int.max
@@ -289,7 +301,8 @@ extension Interpreter {
 
     fileprivate func readStreams() throws {
         let read = try StreamRead(arguments.all)
-        var (found, resolved) = ([(key: ByteString, entries: [StreamEntry])](), [ByteString]())
+        var found = [(key: ByteString, entries: [StreamEntry])]()
+        var resolved = [ByteString]()
         for (key, text) in zip(read.keys, read.ids) {
             let stream = try firstPresent([key], Stream.self).flatMap { try keys.container($0) } ?? Stream()
             let last: StreamID =

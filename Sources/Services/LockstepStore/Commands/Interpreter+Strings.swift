@@ -67,14 +67,18 @@ extension Interpreter {
     }
 
     fileprivate func set() throws {
-        let (key, value) = (try arguments.next(), try arguments.next())
+        let key = try arguments.next()
+        let value = try arguments.next()
         var (condition, expected): (ByteString?, ByteString?)
-        var (expiry, returnsFormer, keepsDeadline) = (nil as (form: DeadlineForm, time: ByteString)?, false, false)
+        var expiry = nil as (form: DeadlineForm, time: ByteString)?
+        var returnsFormer = false
+        var keepsDeadline = false
         while let option = arguments.option() {
             if let form = DeadlineForm(option: option), expiry?.form ?? form == form, !keepsDeadline {
                 expiry = (form, try arguments.next())
             } else if ["NX", "XX", "IFEQ", "IFNE"].contains(option), condition ?? option == option {
-                (condition, expected) = (option, option.count > 2 ? try arguments.next() : nil)
+                expected = option.count > 2 ? try arguments.next() : nil
+                condition = option
             } else if option == "KEEPTTL", expiry == nil {
                 keepsDeadline = true
             } else if option == "GET" {
@@ -99,7 +103,8 @@ extension Interpreter {
     }
 
     fileprivate func setExpiring(_ form: DeadlineForm) throws {
-        let (key, deadline) = (try arguments.next(), try deadline(arguments.next(), form))
+        let key = try arguments.next()
+        let deadline = try deadline(arguments.next(), form)
         try keys.set(key, to: Value(arguments.next()), deadline: deadline)
         reply.ok()
     }
@@ -132,7 +137,8 @@ extension Interpreter {
     }
 
     fileprivate func getAndExpire() throws {
-        let (key, option) = (try arguments.next(), arguments.option())
+        let key = try arguments.next()
+        let option = arguments.option()
         let form = option.flatMap(DeadlineForm.init(option:))
         guard form != nil || option == nil || option == "PERSIST" else { throw CommandError.syntax }
         let time = form == nil ? nil : try arguments.next()
@@ -148,7 +154,8 @@ extension Interpreter {
     fileprivate func deleteIf() throws {
         let key = try arguments.next()
         guard !arguments.isEmpty else { return reply.flag(try keys.remove(key)) }
-        let (isEqual, value) = (try arguments.choice("IFEQ", "IFNE"), try arguments.next())
+        let isEqual = try arguments.choice("IFEQ", "IFNE")
+        let value = try arguments.next()
         try arguments.finish()
         try delete(key, ifEqualTo: value, isEqual)
     }
@@ -175,13 +182,17 @@ extension Interpreter {
     }
 
     fileprivate func setRange() throws {
-        let (key, offset, bytes) = (try arguments.next(), try arguments.integer(), try arguments.next())
+        let key = try arguments.next()
+        let offset = try arguments.integer()
+        let bytes = try arguments.next()
         guard offset >= 0 else { throw CommandError("offset is out of range") }
         reply.integer(try bytes.isEmpty ? keys.string(key)?.count ?? 0 : write(bytes, at: offset, of: key))
     }
 
     fileprivate func getRange() throws {
-        let (key, first, last) = (try arguments.next(), try arguments.integer(), try arguments.integer())
+        let key = try arguments.next()
+        let first = try arguments.integer()
+        let last = try arguments.integer()
         let string = try keys.string(key) ?? StringValue()
         reply.string(
             last < 0 && last < first && first < 0 ? "" : string.bytes(in: Self.range(first, last, of: string.count)))
@@ -217,14 +228,16 @@ extension Interpreter {
     }
 
     fileprivate func decrement() throws {
-        let (key, decrement) = (try arguments.next(), try arguments.integer())
+        let key = try arguments.next()
+        let decrement = try arguments.integer()
         guard decrement > .min else { throw CommandError("decrement would overflow") }
         try increment(key, by: -decrement)
     }
 
     fileprivate func incrementByFloat() throws {
         let key = try arguments.next()
-        let (counter, increment) = (try keys.bytes(key) ?? "0", try arguments.next())
+        let counter = try keys.bytes(key) ?? "0"
+        let increment = try arguments.next()
         guard counter.double != nil, increment.double != nil else { throw CommandError.notFloat }
         let sum = try Self.sum(counter, increment)
         try keys.update(key, to: Value(sum))
@@ -239,7 +252,10 @@ extension Interpreter {
             return try StringValue(value)?.whole.bytes
                 ?? CommandError("The specified keys must contain string values").thrown()
         }
-        var (wantsLength, wantsIndices, wantsMatchLengths, leastLength) = (false, false, false, 0)
+        var wantsLength = false
+        var wantsIndices = false
+        var wantsMatchLengths = false
+        var leastLength = 0
         while let option = arguments.option() {
             switch option {
             case "LEN": wantsLength = true
@@ -286,10 +302,16 @@ extension Interpreter {
                     one[row] == other[column] ? lengths[before] + 1 : max(lengths[before + 1], lengths[before + width])
             }
         }
-        var (runs, row, column) = ([(one: Range<Int>, other: Range<Int>)](), one.count, other.count)
+        var runs = [(one: Range<Int>, other: Range<Int>)]()
+        var row = one.count
+        var column = other.count
         while row > 0, column > 0 {
-            let (rowEnd, columnEnd) = (row, column)
-            while row > 0, column > 0, one[row - 1] == other[column - 1] { (row, column) = (row - 1, column - 1) }
+            let rowEnd = row
+            let columnEnd = column
+            while row > 0, column > 0, one[row - 1] == other[column - 1] {
+                row = row - 1
+                column = column - 1
+            }
             if row < rowEnd {
                 runs.append((row..<rowEnd, column..<columnEnd))
             } else if lengths[(row - 1) * width + column] > lengths[row * width + column - 1] {

@@ -40,9 +40,14 @@ final class Interpreter {
     init() throws(StoreError) { lua = try LuaSandbox() }
 
     func run(_ requests: [Request], _ mode: Mode, _ local: LocalKeys, seed: UInt64) -> [Response] {
-        (self.local, random) = (local, UpdateRandom(seed: seed))
+        self.local = local
+        random = UpdateRandom(seed: seed)
         isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
-        defer { (self.local, request, arguments) = (nil, Request([]), Arguments([])) }
+        defer {
+            self.local = nil
+            request = Request([])
+            arguments = Arguments([])
+        }
         keys.work = 0
         return requests.map { request in
             keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database) ? run(request) : Response()
@@ -50,7 +55,9 @@ final class Interpreter {
     }
 
     private func run(_ request: Request) -> Response {
-        (self.request, keys.database, reply) = (request, request.database, Reply(usesRESP3: request.usesRESP3))
+        keys.database = request.database
+        reply = Reply(usesRESP3: request.usesRESP3)
+        self.request = request
         reply.bytes.reserveCapacity(256)
         do {
             if !keys.isQuery { for source in request.scripts ?? [] { cache(source) } }
@@ -142,7 +149,8 @@ final class Interpreter {
             if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw CommandError.outOfMemory }
             let work = keys.work + expectedWork(of: command, words)
             guard work < Self.workMax else { throw CommandError.tooMuchWork }
-            (keys.work, arguments) = (work, Arguments(words))
+            keys.work = work
+            arguments = Arguments(words)
             try command.run(self)
             // A script pays for the replies of its commands as it reads them.
             if !isInScript { keys.work += reply.isTruncated ? Reply.bytesMax : reply.bytes.count - start }

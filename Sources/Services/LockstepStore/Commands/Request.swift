@@ -18,7 +18,9 @@ package struct Request: Codable, Sendable {
     package var publisher: Publisher?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
-        (self.commands, self.database, self.usesRESP3) = (CommandList(commands), database, usesRESP3)
+        self.commands = CommandList(commands)
+        self.database = database
+        self.usesRESP3 = usesRESP3
     }
 }
 
@@ -37,7 +39,10 @@ package struct Publisher: Codable, Sendable {
     /// The number by which the client's node recognizes the delivery.
     package let ticket: UInt64
 
-    package init(_ receiver: Callback<Delivery>, ticket: UInt64) { (self.receiver, self.ticket) = (receiver, ticket) }
+    package init(_ receiver: Callback<Delivery>, ticket: UInt64) {
+        self.receiver = receiver
+        self.ticket = ticket
+    }
 }
 
 /// A key with the version that it had at `WATCH`.

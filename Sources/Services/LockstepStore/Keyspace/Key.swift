@@ -9,7 +9,10 @@ package struct Key: ShardKey {
     package let database: Int
     package let name: ByteString
 
-    package init(_ name: ByteString, in database: Int) { (self.name, self.database) = (name, database) }
+    package init(_ name: ByteString, in database: Int) {
+        self.name = name
+        self.database = database
+    }
 
     package var keyBytes: [UInt8] { name.bytes }
     package var keyPosition: KeyPosition { name.keyPosition }
@@ -39,7 +42,9 @@ struct Revision: Codable, Sendable {
     var end = Int64.max
 
     init(_ entry: Entry) {
-        (kind, version, deadline) = (entry.value.kind, entry.version, entry.deadline)
+        kind = entry.value.kind
+        version = entry.version
+        deadline = entry.deadline
         string = kind == .string ? entry.value : nil
     }
 }

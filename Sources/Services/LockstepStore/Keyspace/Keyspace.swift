@@ -149,11 +149,14 @@ final class Keyspace {
     }
 
     private func store(_ new: consuming Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
-        var (former, version, mayExpire) = (nil as Revision?, 0 as Int64, false)
+        var former = nil as Revision?
+        var version = 0 as Int64
+        var mayExpire = false
         func replace(_ entry: inout Entry?) {
             // The map hashes the former string and the new string.
             if case .string(let bytes) = entry?.value { work += bytes.count / 8 }
-            (former, mayExpire) = (entry.map(Revision.init), entry?.due != nil || new?.due != nil)
+            former = entry.map(Revision.init)
+            mayExpire = entry?.due != nil || new?.due != nil
             version = nextVersion(after: former)
             entry = new.take()
             entry?.version = version

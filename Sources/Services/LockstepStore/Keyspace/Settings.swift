@@ -41,7 +41,8 @@ struct Settings: Codable, Sendable {
         var kept = subscriptions.filter { $0.deadline ?? .max > now }
         switch change {
         case .retention(let milliseconds):
-            (historyStart, retention) = (firstVersion(at: time), max(0, min(milliseconds, now)))
+            historyStart = firstVersion(at: time)
+            retention = max(0, min(milliseconds, now))
         case .subscribe(var subscription, let lifetime):
             kept.removeAll { $0.name == subscription.name }
             guard kept.count < Self.subscriptionsMax else { throw StoreError.tooManySubscriptions }
@@ -52,7 +53,8 @@ struct Settings: Codable, Sendable {
             kept[index].deadline = now &+ lifetime
         case .unsubscribe(let name): kept.removeAll { $0.name == name }
         }
-        (subscriptions, number) = (kept, number + 1)
+        subscriptions = kept
+        number = number + 1
     }
 
     /// Returns the first version as of which a key can still be read.

@@ -133,7 +133,8 @@ distributed actor StoreShard: ResultAware {
     distributed func list(_ prefix: Key, from cursor: KeyPosition, withValues: Bool, _ reading: Reading) throws -> Page
     {
         try withKeyspace(reading, in: prefix.database) { keys, local in
-            var (page, bytes) = (Page(), 0)
+            var page = Page()
+            var bytes = 0
             page.next = keys.scan(from: cursor, local, while: { $0 < 2048 && bytes < 1 << 20 }) { name, entry in
                 guard name.starts(with: prefix.name) else { return }
                 page.items.append(Item(name, Revision(entry), withValue: withValues))
@@ -190,7 +191,9 @@ distributed actor StoreShard: ResultAware {
         guard let settings else { throw SettingsMissing() }
         guard (0..<Key.databaseCount).contains(database) else { throw StoreError.noSuchDatabase(database) }
         let keys = interpreter.keys
-        (keys.settings, keys.database, keys.isQuery) = (settings, database, reading != nil)
+        keys.settings = settings
+        keys.database = database
+        keys.isQuery = reading != nil
         keys.time = max(context.now, reading?.time ?? context.now)
         return try withLocalKeys { local in
             exchangeState(with: &keys.state)
@@ -249,7 +252,9 @@ distributed actor StoreShard: ResultAware {
         // After a full outbox, an arrival or a sweep tries again.
         while let next = backlog.waiting.first, let id = try? call(next.callback, with: next.change) {
             _ = backlog.waiting.popFirst()
-            (backlog.sender, backlog.inFlight, deliveries[id]) = (shard, backlog.inFlight + 1, key)
+            backlog.inFlight = backlog.inFlight + 1
+            backlog.sender = shard
+            deliveries[id] = key
         }
         backlogs[key] = backlog.inFlight == 0 && backlog.waiting.isEmpty ? nil : backlog
     }
@@ -321,7 +326,10 @@ struct Item: Codable, Sendable {
     let deadline: Int
 
     init(_ name: ByteString, _ revision: Revision, withValue: Bool = true) {
-        (self.name, kind, version, deadline) = (name, revision.kind, revision.version, revision.deadline)
+        self.name = name
+        kind = revision.kind
+        version = revision.version
+        deadline = revision.deadline
         value = withValue ? revision.string.flatMap(StringValue.init)?.whole : nil
     }
 }

@@ -22,7 +22,8 @@ extension Node {
             "free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival",
         ])
         var feedOptions = GroupOptions()
-        (feedOptions.changesKept, feedOptions.allowedAtMemoryLimit) = (1 << 16, ["note", "noteGap"])
+        feedOptions.changesKept = 1 << 16
+        feedOptions.allowedAtMemoryLimit = ["note", "noteGap"]
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
         let shards = try await host(GroupID(name), shards: shards, placement: placement, options: shardOptions) {
             try StoreShard(actorSystem: $0)

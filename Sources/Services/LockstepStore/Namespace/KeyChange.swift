@@ -21,7 +21,9 @@ public struct KeyChange: Codable, Sendable {
     private let string: ByteString?
 
     init(_ key: Key, to value: Value?, in version: Version, removal: Kind) {
-        (storedKey, kind, self.version) = (key, value == nil ? removal : .stored, version)
+        storedKey = key
+        kind = value == nil ? removal : .stored
+        self.version = version
         string = value.flatMap(StringValue.init)?.whole
     }
 

@@ -17,7 +17,10 @@ struct Maintenance {
     private let namespace: Namespace
     private let node: Node
 
-    init(_ namespace: Namespace, on node: Node) { (self.namespace, self.node) = (namespace, node) }
+    init(_ namespace: Namespace, on node: Node) {
+        self.namespace = namespace
+        self.node = node
+    }
 
     /// Runs until the node leaves. Any other failure is tried again in the next period.
     func run() async {
@@ -62,7 +65,8 @@ struct Maintenance {
 
     /// Sweeps a part of the agenda, and further parts as long as they have many due keys. Returns the next ``Shard/rank``.
     private func sweep(_ shard: Shard) async throws -> Int? {
-        var (rank, deadline) = (shard.rank ?? 0, ContinuousClock.now + Self.period / 2)
+        var rank = shard.rank ?? 0
+        let deadline = ContinuousClock.now + Self.period / 2
         while true {
             let due = try await shard.handle.dueKeys(from: rank, Reading())
             if !due.keys.isEmpty { try await shard.handle.sweep(due.keys) }

@@ -23,7 +23,9 @@ public struct Namespace: Sendable {
     private(set) var database = 0
 
     init(_ name: String, _ shards: StoreShard.Sharded, openFeed: @escaping @Sendable () async throws -> Feed.Handle) {
-        (self.name, self.shards, self.openFeed) = (name, shards, openFeed)
+        self.name = name
+        self.shards = shards
+        self.openFeed = openFeed
     }
 
     /// Returns the keys that a Redis client sees after `SELECT number`. A namespace has the databases 0 to 15, and begins with 0.
@@ -106,7 +108,8 @@ public struct Namespace: Sendable {
     }
 
     private func list(_ prefix: String, withValues: Bool) async throws -> [Item] {
-        var (items, next) = ([Item](), Optional(KeyPosition(rawValue: 0)))
+        var items = [Item]()
+        var next = Optional(KeyPosition(rawValue: 0))
         while let cursor = next {
             let page = try await withSettings {
                 try await shards.list(key(prefix), from: cursor, withValues: withValues, Reading())

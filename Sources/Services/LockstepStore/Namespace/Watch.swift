@@ -30,10 +30,12 @@ public struct Watch: AsyncSequence, Sendable {
         private let renewing: Task<Void, Never>
 
         init(_ subscription: Settings.Subscription, in namespace: Namespace) async throws {
-            let (name, lifetime) = (subscription.name, Self.lifetime.wholeMilliseconds)
+            let name = subscription.name
+            let lifetime = Self.lifetime.wholeMilliseconds
             try await namespace.change(.subscribe(subscription, lifetime: lifetime))
             renewing = Task {
-                var (hasLapsed, pause) = (false, Self.lifetime / 6)
+                var hasLapsed = false
+                var pause = Self.lifetime / 6
                 // A sleep fails only if the task is cancelled, which ends the loop.
                 while (try? await Task.sleep(for: pause)) != nil {
                     do {
@@ -46,9 +48,11 @@ public struct Watch: AsyncSequence, Sendable {
                         } else {
                             try await namespace.change(.renew(name: name, lifetime: lifetime))
                         }
-                        (hasLapsed, pause) = (false, Self.lifetime / 6)
+                        hasLapsed = false
+                        pause = Self.lifetime / 6
                     } catch {
-                        (hasLapsed, pause) = (hasLapsed || error is Settings.SubscriptionEnded, .milliseconds(200))
+                        hasLapsed = hasLapsed || error is Settings.SubscriptionEnded
+                        pause = .milliseconds(200)
                     }
                 }
                 // If this call fails, the subscription ends with its lifetime.
@@ -112,7 +116,8 @@ extension Namespace {
     ///
     /// - Throws: ``StoreError/tooManySubscriptions``.
     public func watch(prefix: String = "") async throws -> Watch {
-        let (feed, name) = (try await openFeed(), "watch \(UInt128.random(in: 0 ... .max))")
+        let feed = try await openFeed()
+        let name = "watch \(UInt128.random(in: 0 ... .max))"
         let changes = feed.group.changes
         let callback = try Callback<KeyChange>(Feed.self, in: feed.group.id, method: "note(_:)")
         let subscription = Settings.Subscription(name: name, prefix: key(prefix), callback: callback)

@@ -92,7 +92,8 @@ extension Interpreter {
     }
 
     fileprivate func evaluate(byHash: Bool, mayWrite: Bool) throws {
-        let (script, keyCount) = (try arguments.next(), try arguments.integer())
+        let script = try arguments.next()
+        let keyCount = try arguments.integer()
         guard keyCount <= arguments.count else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
@@ -127,7 +128,8 @@ extension Interpreter {
         isInScript = true
         defer {
             (reply, isNested, keys.database) = outer
-            (isInScript, keys.work) = (false, work + lua.instructionsUsed)
+            isInScript = false
+            keys.work = work + lua.instructionsUsed
         }
         do {
             return try lua.run(on: input) { request in

@@ -7,7 +7,11 @@ extension ByteString {
         var state: [UInt32] = [0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0]
         var words = [UInt32](repeating: 0, count: 80)
         for block in stride(from: 0, to: message.count, by: 64) {
-            var (a, b, c, d, e) = (state[0], state[1], state[2], state[3], state[4])
+            var a = state[0]
+            var b = state[1]
+            var c = state[2]
+            var d = state[3]
+            var e = state[4]
             for step in 0..<80 {
                 words[step] =
                     step < 16

@@ -7,7 +7,8 @@ package struct Glob: Sendable {
     /// Returns whether the pattern matches a whole string.
     package func matches(_ string: ByteString) -> Bool {
         string.withBytes { text in
-            var (place, offset) = (0, 0)
+            var place = 0
+            var offset = 0
             // Only the last star ever needs to take more bytes, so no pattern takes exponential time.
             var star: (place: Int, offset: Int)?
             while offset < text.count {
@@ -16,9 +17,12 @@ package struct Glob: Sendable {
                     if place == pattern.count { return true }
                     star = (place, offset)
                 } else if place < pattern.count, let next = end(ofItemAt: place, matching: text[offset]) {
-                    (place, offset) = (next, offset + 1)
+                    place = next
+                    offset = offset + 1
                 } else if let last = star {
-                    (place, offset, star) = (last.place, last.offset + 1, (last.place, last.offset + 1))
+                    place = last.place
+                    offset = last.offset + 1
+                    star = (last.place, last.offset + 1)
                 } else {
                     return false
                 }
@@ -39,13 +43,18 @@ package struct Glob: Sendable {
 
     private func end(ofClassAt start: Int, matching byte: UInt8) -> Int? {
         let isNegated = start < pattern.count && pattern[start] == UInt8(ascii: "^")
-        var (place, isFound) = (isNegated ? start + 1 : start, false)
+        var place = isNegated ? start + 1 : start
+        var isFound = false
         while place < pattern.count, pattern[place] != UInt8(ascii: "]") {
-            var (first, last) = (pattern[place], pattern[place])
+            var first = pattern[place]
+            var last = pattern[place]
             if first == UInt8(ascii: "\\"), place + 1 < pattern.count {
-                (first, last, place) = (pattern[place + 1], pattern[place + 1], place + 1)
+                first = pattern[place + 1]
+                last = pattern[place + 1]
+                place = place + 1
             } else if place + 2 < pattern.count, pattern[place + 1] == UInt8(ascii: "-") {
-                (last, place) = (pattern[place + 2], place + 2)
+                last = pattern[place + 2]
+                place = place + 2
             }
             isFound = isFound || (min(first, last)...max(first, last)).contains(byte)
             place += 1

@@ -35,7 +35,8 @@ struct HyperLogLog {
 
     /// The improved raw estimate of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
     var count: Int {
-        let (size, top) = (Double(Self.registerCount), 64 - Self.indexBits)
+        let size = Double(Self.registerCount)
+        let top = 64 - Self.indexBits
         var histogram = [Double](repeating: 0, count: 64)
         for register in registers { histogram[Int(register)] += 1 }
         var sum = size * Self.tau(1 - histogram[top + 1] / size)
@@ -47,20 +48,30 @@ struct HyperLogLog {
 
     private static func sigma(_ fraction: Double) -> Double {
         guard fraction < 1 else { return .infinity }
-        var (power, weight, sum, former) = (fraction, 1.0, fraction, -1.0)
+        var power = fraction
+        var weight = 1.0
+        var sum = fraction
+        var former = -1.0
         while sum != former {
             power *= power
-            (former, sum, weight) = (sum, sum + power * weight, 2 * weight)
+            former = sum
+            sum = sum + power * weight
+            weight = 2 * weight
         }
         return sum
     }
 
     private static func tau(_ fraction: Double) -> Double {
         guard fraction > 0, fraction < 1 else { return 0 }
-        var (root, weight, sum, former) = (fraction, 1.0, 1 - fraction, -1.0)
+        var root = fraction
+        var weight = 1.0
+        var sum = 1 - fraction
+        var former = -1.0
         while sum != former {
-            (root, weight) = (root.squareRoot(), weight / 2)
-            (former, sum) = (sum, sum - (1 - root) * (1 - root) * weight)
+            root = root.squareRoot()
+            weight = weight / 2
+            former = sum
+            sum = sum - (1 - root) * (1 - root) * weight
         }
         return sum / 3
     }
@@ -110,7 +121,8 @@ struct HyperLogLog {
 
     /// Runs of equal registers: `00llllll` or `01llllll llllllll` for zeros, and `1vvvvvll` for a value. All numbers are one too low.
     private var sparse: [UInt8]? {
-        var (bytes, start) = ([UInt8](), 0)
+        var bytes = [UInt8]()
+        var start = 0
         while start < Self.registerCount {
             let value = registers[start]
             guard value <= 32, bytes.count < Self.sparseBytesMax else { return nil }
@@ -127,7 +139,8 @@ struct HyperLogLog {
 
     /// Returns false unless the runs cover all registers exactly.
     private mutating func read(sparse bytes: ArraySlice<UInt8>) -> Bool {
-        var (bytes, start) = (bytes, 0)
+        var bytes = bytes
+        var start = 0
         while let first = bytes.popFirst() {
             let length =
                 switch first {

@@ -7,7 +7,10 @@ struct Location {
     let longitude: Double
     let latitude: Double
 
-    init(longitude: Double, latitude: Double) { (self.longitude, self.latitude) = (longitude, latitude) }
+    init(longitude: Double, latitude: Double) {
+        self.longitude = longitude
+        self.latitude = latitude
+    }
 
     /// Creates the center of the cell that a score stands for.
     init(score: Double) {
@@ -42,13 +45,15 @@ struct Location {
 
     /// The eleven characters of the standard geohash, whose latitudes reach the poles.
     var geohash: ByteString {
-        let (hash, alphabet) = (hash(latitudes: -90...90), Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8))
+        let hash = hash(latitudes: -90...90)
+        let alphabet = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
         return ByteString((1...10).map { alphabet[hash >> (52 - 5 * $0) & 31] } + [alphabet[0]])
     }
 
     /// Returns the meters along a great circle, by the haversine formula.
     func distance(to other: Location) -> Double {
-        let (north, east) = (Self.sine((other.latitude - latitude) / 2), Self.sine((other.longitude - longitude) / 2))
+        let north = Self.sine((other.latitude - latitude) / 2)
+        let east = Self.sine((other.longitude - longitude) / 2)
         let square = north * north + Self.sine(90 - latitude) * Self.sine(90 - other.latitude) * east * east
         return 2 * Self.earthMeters * Self.arcsine(min(1, square).squareRoot())
     }

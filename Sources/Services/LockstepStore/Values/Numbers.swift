@@ -73,9 +73,11 @@ private struct DecimalNumber {
     private(set) var exponent: Int
 
     init(_ significand: Int128, exponent: Int) {
-        (self.significand, self.exponent) = (significand, significand == 0 ? 0 : exponent)
+        self.exponent = significand == 0 ? 0 : exponent
+        self.significand = significand
         while self.significand != 0, self.significand.isMultiple(of: 10) {
-            (self.significand, self.exponent) = (self.significand / 10, self.exponent + 1)
+            self.significand = self.significand / 10
+            self.exponent = self.exponent + 1
         }
     }
 
@@ -96,7 +98,8 @@ private struct DecimalNumber {
     }
 
     var text: String {
-        let (sign, digits) = (significand < 0 ? "-" : "", String(significand.magnitude))
+        let sign = significand < 0 ? "-" : ""
+        let digits = String(significand.magnitude)
         guard exponent < 0 else { return sign + digits + String(repeating: "0", count: exponent) }
         let padded = String(repeating: "0", count: max(0, 1 - exponent - digits.count)) + digits
         return "\(sign)\(padded.dropLast(-exponent)).\(padded.suffix(-exponent))"

@@ -36,7 +36,8 @@ struct PagedString: Codable, Sendable {
         var start = range.lowerBound
         while start < range.upperBound {
             let (number, offset) = start.quotientAndRemainder(dividingBy: pageBytes)
-            let (length, done) = (min(pageBytes - offset, range.upperBound - start), start - range.lowerBound)
+            let length = min(pageBytes - offset, range.upperBound - start)
+            let done = start - range.lowerBound
             body(number, offset..<offset + length, done..<done + length)
             start += length
         }

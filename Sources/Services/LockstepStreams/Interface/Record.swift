@@ -32,7 +32,10 @@ public struct RecordHeader: Codable, Sendable, Hashable {
     public let value: [UInt8]?
 
     /// Creates a header.
-    public init(_ name: String, value: [UInt8]?) { (self.name, self.value) = (name, value) }
+    public init(_ name: String, value: [UInt8]?) {
+        self.name = name
+        self.value = value
+    }
 }
 
 /// The identity of a write, by which a stream recognizes that write when the program repeats it.
@@ -44,7 +47,10 @@ public struct WriteID: Codable, Sendable, Hashable {
     public let sequence: Int
 
     /// Creates an identity.
-    public init(producer: String, sequence: Int) { (self.producer, self.sequence) = (producer, sequence) }
+    public init(producer: String, sequence: Int) {
+        self.producer = producer
+        self.sequence = sequence
+    }
 }
 
 /// Consecutive records that a reader does not get.

@@ -58,7 +58,8 @@ extension RecordStream {
         _ handle: nonisolated(nonsending) (StreamEvent<Value>) async throws -> Void
     ) async throws {
         let progress = Progress(log: log, membership, stream: (name, number), offsets: records.offsets)
-        var (iterator, failure) = (records.makeAsyncIterator(), nil as (any Error)?)
+        var iterator = records.makeAsyncIterator()
+        var failure = nil as (any Error)?
         guard try await progress.report() else { return }
         let heartbeats = Task { await progress.reportEverySecond() }
         do {
@@ -167,7 +168,9 @@ private final class Progress: Sendable {
         log: StreamLog.Handle, _ membership: ConsumerGroup.Membership, stream: (name: String, number: Int),
         offsets: [Int: Int]
     ) {
-        (self.log, self.membership, self.stream) = (log, membership, stream)
+        self.log = log
+        self.membership = membership
+        self.stream = stream
         state = Mutex((offsets, [:], false))
     }
 

@@ -27,7 +27,9 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     var log: StreamLog.Handle { streams.log }
 
     init(_ description: StreamDescription, in streams: Streams) {
-        (name, partitionCount, self.streams) = (description.name, description.partitionCount, streams)
+        name = description.name
+        partitionCount = description.partitionCount
+        self.streams = streams
         number = description.number
     }
 
@@ -60,8 +62,10 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/batchTooLarge(bytes:)``, or the error of encoding a value.
     @discardableResult
     public func append(contentsOf records: [(key: String?, value: Value)]) async throws -> [RecordID] {
-        let (time, withoutKey) = (Self.now, Int.random(in: 0..<partitionCount))
-        var (batches, places) = ([Int: [RawRecord]](), [RecordID]())
+        let time = Self.now
+        let withoutKey = Int.random(in: 0..<partitionCount)
+        var batches = [Int: [RawRecord]]()
+        var places = [RecordID]()
         for (key, value) in records {
             let partition = key.map(partition(for:)) ?? withoutKey
             places.append(RecordID(partition: partition, offset: batches[partition]?.count ?? 0))
@@ -91,7 +95,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Returns the partition of a key. It is the partition that Kafka's Java client chooses, by MurmurHash2.
     public func partition(for key: String) -> Int {
-        let (bytes, factor) = (Array(key.utf8), 0x5BD1_E995 as UInt32)
+        let bytes = Array(key.utf8)
+        let factor = 0x5BD1_E995 as UInt32
         var hash = 0x9747_B28C ^ UInt32(truncatingIfNeeded: bytes.count)
         for start in stride(from: 0, to: bytes.count, by: 4) {
             let word = bytes[start...].prefix(4).reversed().reduce(0) { $0 << 8 | UInt32($1) }

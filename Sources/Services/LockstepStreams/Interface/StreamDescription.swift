@@ -18,7 +18,9 @@ public struct Retention: Codable, Sendable, Hashable {
 
     /// Creates a retention. Without arguments, it keeps all records.
     public init(records: Int? = nil, bytes: Int? = nil, age: Duration? = nil) {
-        (self.records, self.bytes, self.age) = (records, bytes, age)
+        self.records = records
+        self.bytes = bytes
+        self.age = age
     }
 
     /// Seven days and no other limit, as in Kafka.

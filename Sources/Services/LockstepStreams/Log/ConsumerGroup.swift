@@ -17,7 +17,10 @@ package struct ConsumerGroup: Codable, Sendable {
         let name: String
         let subscription: [UInt8]
 
-        package init(_ name: String, subscription: [UInt8]) { (self.name, self.subscription) = (name, subscription) }
+        package init(_ name: String, subscription: [UInt8]) {
+            self.name = name
+            self.subscription = subscription
+        }
     }
 
     @Wire
@@ -39,10 +42,13 @@ package struct ConsumerGroup: Codable, Sendable {
             id: String, client: String, host: String, kind: String, strategies: [Strategy], sessionTimeout: Int,
             rebalanceTimeout: Int
         ) {
-            (self.id, self.client, self.host, self.kind, self.strategies) = (id, client, host, kind, strategies)
-            (self.sessionTimeout, self.rebalanceTimeout) = (
-                sessionTimeout, min(max(rebalanceTimeout, sessionTimeout), 1 << 31)
-            )
+            self.id = id
+            self.client = client
+            self.host = host
+            self.kind = kind
+            self.strategies = strategies
+            self.rebalanceTimeout = min(max(rebalanceTimeout, sessionTimeout), 1 << 31)
+            self.sessionTimeout = sessionTimeout
         }
 
         /// Returns the subscription that the member states for a strategy; nil if it does not have that strategy.
@@ -59,7 +65,9 @@ package struct ConsumerGroup: Codable, Sendable {
         package let generation: Int
 
         package init(group: String, member: String, generation: Int) {
-            (self.group, self.member, self.generation) = (group, member, generation)
+            self.group = group
+            self.member = member
+            self.generation = generation
         }
     }
 
@@ -90,7 +98,8 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Lets a member join, and returns the first generation that can be the answer.
     mutating func join(_ joiner: Member, at now: Int) throws(StreamError) -> Int {
-        let (index, others) = (members.firstIndex { $0.id == joiner.id }, members.filter { $0.id != joiner.id })
+        let index = members.firstIndex { $0.id == joiner.id }
+        let others = members.filter { $0.id != joiner.id }
         guard (1000...3_600_000).contains(joiner.sessionTimeout) else { throw .invalidSessionTimeout }
         // The ID of a member that was removed for its silence is older than its session timeout.
         let issued = joiner.id.split(separator: "-").last.flatMap { Int($0) } ?? .min
@@ -130,7 +139,8 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     private mutating func begin(_ next: Phase, at now: Int) {
-        (phase, phaseDeadline) = (next, now + (members.map(\.rebalanceTimeout).max() ?? 0))
+        phase = next
+        phaseDeadline = now + (members.map(\.rebalanceTimeout).max() ?? 0)
         for index in members.indices where exchange(&members[index].isWaiting, with: false) {
             members[index].deadline = now + members[index].sessionTimeout
         }
@@ -138,7 +148,8 @@ package struct ConsumerGroup: Codable, Sendable {
 
     private mutating func finishJoining(at now: Int) {
         guard members.allSatisfy(\.isWaiting) else { return }
-        (generation, strategy) = ((generation + 1) & Int(Int32.max), Self.strategy(of: members) ?? "")
+        generation = (generation + 1) & Int(Int32.max)
+        strategy = Self.strategy(of: members) ?? ""
         for index in members.indices { members[index].assignment = [] }
         begin(members.isEmpty ? .empty : .assigning, at: now)
     }
@@ -257,7 +268,11 @@ struct PositionKey: Codable, Sendable, Comparable {
     let group: String
     let partition: Int
 
-    init(_ id: PartitionID, _ group: String) { (stream, self.group, partition) = (id.stream, group, id.index) }
+    init(_ id: PartitionID, _ group: String) {
+        stream = id.stream
+        self.group = group
+        partition = id.index
+    }
 
     static func < (one: Self, other: Self) -> Bool {
         (one.stream, one.group, one.partition) < (other.stream, other.group, other.partition)
@@ -272,7 +287,9 @@ package struct Position: Codable, Sendable {
     package let note: String
 
     package init(_ partition: PartitionName, offset: Int, note: String = "") {
-        (self.partition, self.offset, self.note) = (partition, offset, note)
+        self.partition = partition
+        self.offset = offset
+        self.note = note
     }
 }
 

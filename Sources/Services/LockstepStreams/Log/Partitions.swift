@@ -15,7 +15,10 @@ package struct PartitionName: Codable, Sendable, Hashable {
     package let stream: String
     package let index: Int
 
-    package init(_ stream: String, _ index: Int) { (self.stream, self.index) = (stream, index) }
+    package init(_ stream: String, _ index: Int) {
+        self.stream = stream
+        self.index = index
+    }
 }
 
 @Wire
@@ -36,7 +39,11 @@ struct BatchKey: Codable, Sendable, Comparable {
     let partition: Int
     let end: Int
 
-    init(_ id: PartitionID, end: Int) { (stream, partition, self.end) = (id.stream, id.index, end) }
+    init(_ id: PartitionID, end: Int) {
+        stream = id.stream
+        partition = id.index
+        self.end = end
+    }
 
     static func < (one: Self, other: Self) -> Bool {
         (one.stream, one.partition, one.end) < (other.stream, other.partition, other.end)
@@ -65,7 +72,10 @@ package struct Append: Codable, Sendable {
     /// The number that the stream must have; nil for any stream of its name.
     var stream: Int?
 
-    package init(_ batch: [UInt8], to partition: PartitionName) { (self.batch, self.partition) = (batch, partition) }
+    package init(_ batch: [UInt8], to partition: PartitionName) {
+        self.batch = batch
+        self.partition = partition
+    }
 }
 
 /// A request for the batches from an offset on.
@@ -77,7 +87,9 @@ package struct Fetch: Codable, Sendable {
     let bytesMax: Int
 
     package init(_ partition: PartitionName, from offset: Int, bytesMax: Int) {
-        (self.partition, self.offset, self.bytesMax) = (partition, offset, bytesMax)
+        self.partition = partition
+        self.offset = offset
+        self.bytesMax = bytesMax
     }
 }
 

@@ -45,7 +45,9 @@ struct Producer: Codable, Sendable {
         guard batch.sequence == expected || allowsGap && batch.sequence > expected else {
             throw .outOfOrder(sequence: batch.sequence, expected: expected)
         }
-        (self.epoch, recent, lastActive) = (epoch, earlier.suffix(Self.recentCount - 1) + [batch], time)
+        self.epoch = epoch
+        recent = earlier.suffix(Self.recentCount - 1) + [batch]
+        lastActive = time
         return nil
     }
 
@@ -53,7 +55,8 @@ struct Producer: Codable, Sendable {
     mutating func note(_ batch: Written, at time: Int) throws(StreamError) -> Int? {
         if let same = recent.first(where: { $0.sequence == batch.sequence }) { return same.offset }
         if let last = recent.last?.sequence, batch.sequence < last { throw .sequencePassed(last: last) }
-        (recent, lastActive) = (recent.suffix(Self.recentCount - 1) + [batch], time)
+        recent = recent.suffix(Self.recentCount - 1) + [batch]
+        lastActive = time
         return nil
     }
 }

@@ -64,7 +64,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             name: name, partitionCount: partitionCount, retention: retention, number: lastStream + 1,
             lastEarlierProducer: lastProducerAtDeletion)
         guard !isTrial else { return stream }
-        (streams[name], lastStream) = (stream, stream.number)
+        streams[name] = stream
+        lastStream = stream.number
         for id in stream.partitions { partitions[id] = Partition() }
         return stream
     }
@@ -82,7 +83,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         publish(.deleted(stream: name), to: Set(followers.removeValue(forKey: stream.number) ?? []))
         for id in stream.partitions { partitions[id] = nil }
         for key in actorKeys(of: stream.number) { actors[key] = nil }
-        (streams[name], lastProducerAtDeletion) = (nil, lastProducer)
+        streams[name] = nil
+        lastProducerAtDeletion = lastProducer
         // The members would go on at their offsets in a later stream of this name.
         for group in groups.filter({ $0.value.subscribes(to: name) }).map(\.key) {
             try change(group) { $0.removeMembers(at: now) }
@@ -91,7 +93,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Removes some batches and positions of a deleted stream.
     distributed func discard(_ number: Int) throws {
-        let (first, end) = (PartitionID(stream: number, index: 0), PartitionID(stream: number &+ 1, index: 0))
+        let first = PartitionID(stream: number, index: 0)
+        let end = PartitionID(stream: number &+ 1, index: 0)
         guard first < end, partitions[first] == nil else { return }
         let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(Self.removalsMax).map(\.key)
         let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(Self.removalsMax).map(\.key)
@@ -124,7 +127,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             guard let partition = partitions[id] else {
                 throw StreamError.noSuchPartition(name.index, stream: name.stream)
             }
-            (result.stream, result.start, result.end) = (id.stream, partition.start, partition.end)
+            result.stream = id.stream
+            result.start = partition.start
+            result.end = partition.end
             try body(id, partition, &result)
         } catch {
             result.error = error as? StreamError ?? .limitReached("timers", limit: 1_000_000)
@@ -145,7 +150,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     private func noteHistory() {
         guard lastProducer == 0 || producerHistory != context.history else { return }
         lastProducer = max(lastProducer, Int(context.now.nanoseconds / 1000))
-        (lastForgottenProducer, producerHistory, producerHistoryBegan) = (lastProducer, context.history, now)
+        producerHistoryBegan = now
+        lastForgottenProducer = lastProducer
+        producerHistory = context.history
     }
 
     package distributed func append(_ appends: [Append]) -> [PartitionResult] {
@@ -191,14 +198,14 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let start = Int(context.random.next() % UInt64(producers.count - 32))
         let sample = (start..<start + 32).map { producers[ReplicatedIndex(rank: $0)] }
         guard let idle = sample.min(by: { $0.value.lastActive < $1.value.lastActive })?.key else { return }
-        (producers[idle], lastForgottenProducer) = (
-            nil, max(lastForgottenProducer, min(idle.number ?? 0, lastProducer))
-        )
+        producers[idle] = nil
+        lastForgottenProducer = max(lastForgottenProducer, min(idle.number ?? 0, lastProducer))
     }
 
     private func store(_ append: Append, _ batch: RecordBatch, in id: PartitionID, _ before: Partition) {
         guard let stream = streams[append.partition.stream] else { return }
-        var (partition, bytes) = (before, append.batch)
+        var partition = before
+        var bytes = append.batch
         bytes.overwrite(0..<8, with: partition.end)
         partition.end += batch.count
         partition.byteCount += bytes.count
@@ -259,7 +266,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 return expiry.map { max($0, now + 1000) }
             }
             guard budget > 0 else { return now }
-            (batches[key], budget) = (nil, budget - 1)
+            batches[key] = nil
+            budget = budget - 1
             (partition.start, partition.byteCount) = (
                 max(partition.start, key.end), partition.byteCount - batch.bytes.count
             )
@@ -503,7 +511,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         guard var consumer = actors[key], consumer.inFlight == 0 else { return }
         // All actors together stay below the number of calls at which an outbox slows its group down.
         let limit = min(256, 8000 / actors.count)
-        var (byteCount, lastCall) = (0, nil as EffectID?)
+        var byteCount = 0
+        var lastCall = nil as EffectID?
         feeding: for _ in consumer.offsets.indices where consumer.inFlight < limit && byteCount < 1 << 20 {
             let id = PartitionID(stream: key.stream, index: consumer.turn)
             consumer.turn = (consumer.turn + 1) % consumer.offsets.count
@@ -519,14 +528,17 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                         consumer.places[id.index] = 0
                         break feeding
                     }
-                    (consumer.offsets[id.index], consumer.inFlight) = (
-                        delivery.offsets.upperBound, consumer.inFlight + 1
-                    )
-                    (byteCount, lastCall) = (byteCount + delivery.byteCount, made)
+                    consumer.inFlight = consumer.inFlight + 1
+                    consumer.offsets[id.index] = delivery.offsets.upperBound
+                    byteCount = byteCount + delivery.byteCount
+                    lastCall = made
                 }
             }
         }
-        if let lastCall { (actors[key], lastCalls[lastCall]) = (consumer, key) }
+        if let lastCall {
+            actors[key] = consumer
+            lastCalls[lastCall] = key
+        }
     }
 
     /// Returns the records of one batch from an offset on, or the gap at that offset.
@@ -554,7 +566,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     // MARK: - Monitoring
 
     package func gauges() -> [GaugeTable] {
-        var (streamTable, groupTable) = (GaugeTable.streams, GaugeTable.consumerGroups)
+        var streamTable = GaugeTable.streams
+        var groupTable = GaugeTable.consumerGroups
         var budget = 20_000
         for (name, stream) in streams.prefix(GaugeTable.rowsMax) where budget > 0 {
             let own = stream.partitions.compactMap { partitions[$0] }
@@ -570,7 +583,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 groupTable.add(
                     [key.group, name],
                     values: [Double(groups[key.group]?.members.count ?? 0), Self.lag(at: offsets, in: own)])
-                (next, budget) = (positions[committed.endIndex...].first?.key, budget - own.count)
+                next = positions[committed.endIndex...].first?.key
+                budget = budget - own.count
             }
             for key in actorKeys(of: stream.number) {
                 guard let consumer = actors[key] else { continue }

@@ -81,7 +81,8 @@ package struct RecordBatch {
 
     /// Returns the greatest time of a record.
     private func checkRecords() throws(StreamError) -> Int {
-        var (latest, place) = (Int.min, 0)
+        var latest = Int.min
+        var place = 0
         do {
             try visitRecords(from: firstOffset, at: &place) { _, time, fields in
                 latest = max(latest, time)
@@ -114,7 +115,8 @@ package struct RecordBatch {
         from offset: Int, at place: inout Int, _ body: (Int, Int, inout ByteReader) throws -> Bool
     ) throws {
         guard !isCompressed else { throw ByteReader.Malformed() }
-        let (records, wanted) = (bytes.dropFirst(Self.headerBytes), min(max(0, offset &- firstOffset), count))
+        let records = bytes.dropFirst(Self.headerBytes)
+        let wanted = min(max(0, offset &- firstOffset), count)
         var reader = ByteReader(records.dropFirst(place))
         defer { place = reader.rest.isEmpty ? 0 : records.count - reader.rest.count }
         for index in (place == 0 ? 0 : wanted)..<count {
@@ -134,7 +136,8 @@ package struct RecordBatch {
     func first(from offset: Int, notBefore time: Int, isExact: Bool) -> (offset: Int, time: Int)? {
         guard latestTime >= time else { return nil }
         guard isExact, !isCompressed else { return (max(offset, firstOffset), firstTime) }
-        var (found, place) = (nil as (offset: Int, time: Int)?, 0)
+        var found = nil as (offset: Int, time: Int)?
+        var place = 0
         // The records of a batch without compression were checked before the batch was stored.
         try? visitRecords(from: offset, at: &place) { own, ownTime, _ in
             if ownTime >= time { found = (own, ownTime) }
@@ -154,8 +157,10 @@ package struct RecordBatch {
         var records: [RawRecord] = []
         do {
             try visitRecords(from: offset, at: &place) { own, time, fields in
-                let (key, value) = (try fields.varintBytes().map(Array.init), try fields.varintBytes().map(Array.init))
-                var (headers, headersLeft) = ([RecordHeader](), try fields.varint())
+                let key = try fields.varintBytes().map(Array.init)
+                let value = try fields.varintBytes().map(Array.init)
+                var headers = [RecordHeader]()
+                var headersLeft = try fields.varint()
                 while headersLeft > 0 {
                     let name = String(decoding: try fields.varintBytes() ?? [], as: UTF8.self)
                     headers.append(RecordHeader(name, value: try fields.varintBytes().map(Array.init)))
@@ -181,7 +186,9 @@ package struct RecordBatch {
 
     /// Returns a batch of some records, which all have the time of the first.
     static func bytes(of records: some Collection<RawRecord>) -> [UInt8] {
-        var (batch, fields, time) = (ByteWriter(), ByteWriter(), records.first?.time ?? 0)
+        var batch = ByteWriter()
+        var fields = ByteWriter()
+        let time = records.first?.time ?? 0
         batch.written.reserveCapacity(256)
         batch.written += repeatElement(0, count: 16)
         batch.int8(2)

@@ -6,7 +6,8 @@ import Testing
 struct ParkPromiseTests {
     @Test("A poller may sleep once its peer has echoed its parking number")
     func echo() {
-        let (sleeper, other) = (End(), End())
+        let sleeper = End()
+        let other = End()
         #expect(sleeper.park())
         #expect(!sleeper.maySleep)
         #expect(other.take(from: sleeper))
@@ -18,7 +19,8 @@ struct ParkPromiseTests {
 
     @Test("A woken poller needs a new echo before it sleeps again")
     func spent() {
-        let (sleeper, other) = (End(), End())
+        let sleeper = End()
+        let other = End()
         #expect(sleeper.park())
         #expect(other.take(from: sleeper))
         _ = sleeper.take(from: other)
@@ -33,7 +35,8 @@ struct ParkPromiseTests {
 
     @Test("Two parked pollers need no echo from each other")
     func bothSleep() {
-        let (first, second) = (End(), End())
+        let first = End()
+        let second = End()
         #expect(first.park())
         #expect(second.park())
         _ = first.take(from: second)
@@ -43,7 +46,8 @@ struct ParkPromiseTests {
 
     @Test("A poller that resumes announces it once and wakes its parked peer")
     func kept() {
-        let (sleeper, waking) = (End(), End())
+        let sleeper = End()
+        let waking = End()
         #expect(waking.park())
         _ = sleeper.take(from: waking)
         #expect(sleeper.park())

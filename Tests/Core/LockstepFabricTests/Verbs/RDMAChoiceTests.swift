@@ -23,7 +23,8 @@ struct RDMAChoiceTests {
 
     @Test("The RDMA choice prefers the address at which the node is reached")
     func reached() throws {
-        let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
+        let first = FakeDevice("mlx5_0")
+        let second = FakeDevice("mlx5_1")
         try first.add(gid: 0, "0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2")
         try second.add(gid: 0, "0000:0000:0000:0000:0000:ffff:0a4d:0002", "RoCE v2")
         try second.add(gid: 1, "fd77:0000:0000:0000:0000:0000:0000:0002", "RoCE v2")
@@ -35,7 +36,8 @@ struct RDMAChoiceTests {
 
     @Test("The RDMA choice prefers the address of the name by which the node is reached")
     func reachedByName() throws {
-        let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
+        let first = FakeDevice("mlx5_0")
+        let second = FakeDevice("mlx5_1")
         try first.add(gid: 0, "0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2")
         try second.add(gid: 0, "0000:0000:0000:0000:0000:ffff:7f00:0001", "RoCE v2")
         #expect(try RDMAChoice(among: first.ports + second.ports, reachedAt: "localhost").port.device == "mlx5_1")
@@ -82,7 +84,8 @@ struct RDMAChoiceTests {
 
     @Test("The RDMA choice takes the requested port or throws an error")
     func named() throws {
-        let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
+        let first = FakeDevice("mlx5_0")
+        let second = FakeDevice("mlx5_1")
         for device in [first, second] {
             try device.add(gid: 0, "fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB/RoCE v1", linkLayer: "InfiniBand")
         }

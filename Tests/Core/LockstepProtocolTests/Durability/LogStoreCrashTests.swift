@@ -116,7 +116,8 @@ extension Contents {
         var entries = states.first ?? []
         try reader.forEachRecord(from: UInt64(entries.count)) { $0.forEach { entry, _ in entries += entry.payload } }
         #expect(states.allSatisfy { entries.starts(with: $0) })
-        (self.entries, snapshots) = (entries, states.map(\.count))
+        self.entries = entries
+        snapshots = states.map(\.count)
     }
 }
 

@@ -66,7 +66,8 @@ struct SharedSegmentTests {
     func compaction() throws {
         let original = try makeDirectory()
         for fatal in 1... {
-            let (directory, process) = (original.copy(), SimulatedDisk.Process())
+            let directory = original.copy()
+            let process = SimulatedDisk.Process()
             let store = try LogStore.open(SimulatedDisk(directory, in: process), .write, segmentBytes: 1 << 16)
             var accesses = 0
             process.willAccess = { _ in
@@ -98,7 +99,8 @@ struct SharedSegmentTests {
 
     @Test("Groups that share their reads access the disk about as often as one of them")
     func sharedReads() throws {
-        let (directory, process) = (try makeDirectory(), SimulatedDisk.Process())
+        let directory = try makeDirectory()
+        let process = SimulatedDisk.Process()
         let store = try LogStore.open(SimulatedDisk(directory, in: process), .read)
         var accesses = 0
         process.willAccess = { _ in accesses += 1 }

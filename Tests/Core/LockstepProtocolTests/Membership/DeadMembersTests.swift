@@ -20,11 +20,11 @@ struct DeadMembersTests {
         private var now: Int64 = 0
 
         init(of size: Int = 3, rules: Rules) {
-            let (layout, members) = (
-                layout, (0..<size).map { MemberRecord(peer: Peer($0), incarnation: UInt64($0) + 1) }
-            )
+            let layout = layout
+            let members = (0..<size).map { MemberRecord(peer: Peer($0), incarnation: UInt64($0) + 1) }
             let memories = members.map { _ in SimulatedMemory(size: layout.size) }
-            (self.memories, others) = (memories, Array(members[1...]))
+            self.memories = memories
+            others = Array(members[1...])
             machine = MembershipMachine(
                 me: members[0], view: MembershipView(number: 1, members: members), region: memories[0].region,
                 layout: layout,

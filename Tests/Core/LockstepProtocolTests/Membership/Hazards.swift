@@ -6,9 +6,12 @@ import LockstepTesting
 extension ClusterScenario {
     /// The leader is cut off while it proposes, and its proposal arrives while the next leader proposes.
     static func rivalLeaders(seed: UInt64) -> ClusterScenario {
-        var (random, delays) = (SeededRandom(seed: seed), SimulatedNetwork.Delays())
-        (delays.least, delays.most) = (200, 700)
-        let (pushes, cutOff) = (Int.random(in: 0...20, using: &random), Int64.random(in: 3_000...8_000, using: &random))
+        var random = SeededRandom(seed: seed)
+        var delays = SimulatedNetwork.Delays()
+        delays.least = 200
+        delays.most = 700
+        let pushes = Int.random(in: 0...20, using: &random)
+        let cutOff = Int64.random(in: 3_000...8_000, using: &random)
         let events = [
             Timed(1_500, .failInChange(node: 0, pushes: pushes, cutOff: cutOff)),
             Timed(2_000, .crash(node: 4, pushes: 0, isKnown: true)),
@@ -30,7 +33,8 @@ extension ClusterScenario {
 
     /// A member is stopped and cut off for less than a timeout, and answers from its lease while the others go on without it.
     static func staleLease(seed: UInt64) -> ClusterScenario {
-        let (start, length) = (5_000 + Int64(seed * 37 % 500), 600 + Int64(seed * 101 % 1_000))
+        let start = 5_000 + Int64(seed * 37 % 500)
+        let length = 600 + Int64(seed * 101 % 1_000)
         var events = [
             Timed(start, .cut(from: [0], to: [1, 2], duration: 10_000)),
             Timed(start, .cut(from: [1, 2], to: [0], duration: 10_000)),

@@ -43,7 +43,8 @@ struct JoinLeaseTests {
         hosts[2].machine.noteReady()
         settle(at: 22)
         for host in hosts {
-            let (view, leaseEnd) = (host.machine.view, host.machine.leaseEnd)
+            let view = host.machine.view
+            let leaseEnd = host.machine.leaseEnd
             #expect(view.members == records)
             #expect(leaseEnd > 22)
         }

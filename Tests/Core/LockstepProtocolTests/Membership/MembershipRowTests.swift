@@ -9,7 +9,8 @@ struct MembershipRowTests {
     @Test("A new peer is sent the written words of a row, and not its megabyte of unused room")
     func sendsWrittenWords() {
         let layout = MembershipLayout(start: 0)
-        let (own, copy) = (SimulatedMemory(size: layout.size), SimulatedMemory(size: layout.size))
+        let own = SimulatedMemory(size: layout.size)
+        let copy = SimulatedMemory(size: layout.size)
         var row = OwnMembershipRow(layout: layout, region: own.region)
         row.begin(1)
         row.write([1, 2, 3], to: \.report, number: 0, of: 1)

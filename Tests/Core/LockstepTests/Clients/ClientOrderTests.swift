@@ -194,13 +194,17 @@ private final class ScriptedMember {
 
     var updates: [UInt64] { requests.map(\.sequence) }
 
-    func end() { (runs, connection) = (false, nil) }
+    func end() {
+        runs = false
+        connection = nil
+    }
 
     /// Becomes another incarnation at the same address.
     func restart() {
         node = MeshNode(
             name: node.name, incarnation: node.incarnation + 100, process: 1, regionSize: 4096, address: address)
-        (connection, view) = (nil, nil)
+        connection = nil
+        view = nil
     }
 
     func tellView(_ number: UInt64, of members: some Sequence<ScriptedMember>, hasMajority: Bool = true) {
@@ -225,7 +229,8 @@ private final class ScriptedMember {
         do {
             let near = try SimulatedSocket { ends.far?.arrive($0) }
             let far = try SimulatedSocket { ends.near?.arrive($0) }
-            (ends.near, ends.far) = (near, far)
+            ends.near = near
+            ends.far = far
             let address = ClientAddress.remote(in: SimulatedMember.cluster)
             connection = Connection(far, Handshake(as: .called, at: address, key: SimulatedMember.key))
             return near

@@ -45,7 +45,8 @@ struct ClientOutcomeTests {
         let executed = try await withThrowingTaskGroup(of: [String].self) { group in
             for caller in 0..<80 as Range<UInt64> {
                 group.addTask {
-                    var (random, executed) = (SeededRandom(seed: caller), [String]())
+                    var random = SeededRandom(seed: caller)
+                    var executed = [String]()
                     for round in 0..<25 {
                         if caller == 0, round == 12 { await nodes[0].membership.leave(isAbrupt: true) }
                         let line = "\(caller)/\(round)"

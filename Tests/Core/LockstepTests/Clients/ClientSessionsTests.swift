@@ -71,8 +71,10 @@ struct ClientSessionsTests {
     @Test("A reported outcome stays true for any order of attempts and lookups")
     func anOutcomeNeverChangesHoweverAttemptsAndQuestionsArrive() throws {
         for seed in 0..<1000 as Range<UInt64> {
-            var (random, sessions) = (SeededRandom(seed: seed), opened(key))
-            var (ran, told) = (Set<UInt64>(), [(sequence: UInt64, outcome: CallOutcome)]())
+            var random = SeededRandom(seed: seed)
+            var sessions = opened(key)
+            var ran = Set<UInt64>()
+            var told = [(sequence: UInt64, outcome: CallOutcome)]()
             for step in 0..<30 {
                 if step == 15 { sessions = try restored(sessions) }
                 let sequence = UInt64(random.pick(0...step / 2 + 3))
@@ -240,7 +242,9 @@ struct ClientSessionsTests {
         var replicas = [opened(key), opened(key)]
         var runs: [UInt64: Int] = [:]
         var members = [[ClientCallID]](repeating: [], count: 3)
-        var (next, awaited, settled) = (0 as UInt64, [] as [UInt64], 0 as UInt64)
+        var next = 0 as UInt64
+        var awaited = [] as [UInt64]
+        var settled = 0 as UInt64
         var answers: [UInt64: EncodedOutcome] = [:]
         for step in 0..<2000 {
             switch random.pick(0...9) {

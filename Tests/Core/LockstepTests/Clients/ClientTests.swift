@@ -219,7 +219,8 @@ struct ClientTests {
             try await clients[0].group(Seats.self, "seats"), try await clients[1].group(Seats.self, "seats"),
         ]
         for (seat, handle) in handles.enumerated() { #expect(try await handle.take(seat) == true) }
-        let (changes, here) = (handles.map(\.group.changes), seats[0].group.changes)
+        let changes = handles.map(\.group.changes)
+        let here = seats[0].group.changes
         for seat in [0, 1, 1] { try await seats[2].call(seat) }
         try await seats[2].close()
         #expect(try await changes[0].first(2).map(\.change) == [.called(0), .closed])
@@ -374,7 +375,8 @@ struct ClientTests {
     @Test("A client that would keep no change for its readers is refused")
     func clientKeepsAtLeastOneChange() async throws {
         var configuration = ClientConfiguration(cluster: "absent-\(UInt64.random(in: .min ... .max))")
-        (configuration.connectTimeout, configuration.changesKept) = (.milliseconds(200), 0)
+        configuration.connectTimeout = .milliseconds(200)
+        configuration.changesKept = 0
         #expect(await code { _ = try await Client.connect(configuration) } == .invalidConfiguration)
     }
 

@@ -66,7 +66,8 @@ final class DurableCluster: Sendable {
     func configuration(of node: String, expecting: Int) -> NodeConfiguration {
         var configuration = NodeConfiguration(
             cluster: name, name: node, expecting: expecting, dataDirectory: directory(of: node))
-        (configuration.failureTimeout, configuration.key) = (.seconds(2), .secret(Array(repeating: 7, count: 32)))
+        configuration.failureTimeout = .seconds(2)
+        configuration.key = .secret(Array(repeating: 7, count: 32))
         return configuration
     }
 

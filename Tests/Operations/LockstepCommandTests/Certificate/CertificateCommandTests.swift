@@ -52,7 +52,8 @@ import LockstepProcesses
         func renewsACertificateAndKeepsItsKey() async throws {
             _ = try await makeAuthority()
             _ = try await makeNodes("--days", "1")
-            let (key, certificate) = (folder.text(of: "nodes/a/node.key"), folder.text(of: "nodes/a/node.pem"))
+            let key = folder.text(of: "nodes/a/node.key")
+            let certificate = folder.text(of: "nodes/a/node.pem")
             let show = try await CommandRun("certificate", "show", "\(nodes)/a")
             #expect(
                 show.status == .code(0)

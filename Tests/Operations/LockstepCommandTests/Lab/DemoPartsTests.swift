@@ -61,7 +61,8 @@ struct ComparisonTests {
         return Comparison(
             zip(names, states).map { name, state in
                 var result = DemoResult()
-                (result.updates, result.hash) = (state.updates, state.hash)
+                result.updates = state.updates
+                result.hash = state.hash
                 return (name, result)
             }
         )

@@ -34,12 +34,14 @@ final class LogFixture: Sendable {
             var configuration = NodeConfiguration(
                 cluster: cluster, name: String(directory.prefix(1)), expecting: directories.count,
                 dataDirectory: self[directory])
-            (configuration.failureTimeout, configuration.key) = (.seconds(2), .secret(Array(repeating: 7, count: 32)))
+            configuration.failureTimeout = .seconds(2)
+            configuration.key = .secret(Array(repeating: 7, count: 32))
             return Task { [configuration] in try await Node.join(configuration) }
         }
         var options = GroupOptions(durability: .everyMember)
         options.signing = signing
-        var (handles, failure) = ([Notebook.Handle](), (any Error)?.none)
+        var handles = [Notebook.Handle]()
+        var failure = (any Error)?.none
         do {
             for join in joins {
                 handles.append(try await join.value.host("notes", options: options) { Notebook(actorSystem: $0) })

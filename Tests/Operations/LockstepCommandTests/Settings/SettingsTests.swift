@@ -30,17 +30,26 @@ struct SettingsTests {
     @Test("Each environment variable sets its property of the node's configuration")
     func variables() throws {
         var expected = plain
-        (expected.listen, expected.seeds) = ("a.shop:1", ["a.shop:1", "[fd00::7]:2"])
+        expected.listen = "a.shop:1"
+        expected.seeds = ["a.shop:1", "[fd00::7]:2"]
         expected.fabric = .verbs(device: "mlx5_0", port: 2, .tls(.folder("/tls")))
-        (expected.key, expected.dataDirectory) = (.file("/key"), "/data")
+        expected.key = .file("/key")
+        expected.dataDirectory = "/data"
         expected.monitoring = .init(listen: "0.0.0.0:3", password: "sesame")
-        (expected.role, expected.labels, expected.rejoin) = (.reader, ["zone": "z", "rack": "r"], .automatically)
-        (expected.joinTimeout, expected.leaveTimeout) = (.seconds(3600), .seconds(120))
-        (expected.callTimeout, expected.failureTimeout) = (.seconds(3), .milliseconds(40))
+        expected.role = .reader
+        expected.labels = ["zone": "z", "rack": "r"]
+        expected.rejoin = .automatically
+        expected.joinTimeout = .seconds(3600)
+        expected.leaveTimeout = .seconds(120)
+        expected.callTimeout = .seconds(3)
+        expected.failureTimeout = .milliseconds(40)
         expected.lagLimit = .milliseconds(80)
         expected.quarantineTime = .seconds(7)
-        (expected.stallTimeout, expected.diskTimeout) = (.seconds(5), .seconds(6))
-        (expected.memoryLimitBytes, expected.regionBytes, expected.ringBytes) = (2 << 30, 64 << 20, 8192)
+        expected.stallTimeout = .seconds(5)
+        expected.diskTimeout = .seconds(6)
+        expected.memoryLimitBytes = 2 << 30
+        expected.regionBytes = 64 << 20
+        expected.ringBytes = 8192
         expected.pollers = .numaNodes([0, 1])
         expected.rdmaGidIndex = 3
         expected.rdmaPartitionKey = 0x8001

@@ -32,7 +32,8 @@ final class EffectDriver {
     /// Restarts the driver, and sets whether this member runs the effects from now on.
     func setRunsEffects(_ runsEffects: Bool, of effects: inout Effects) {
         stop()
-        (self.runsEffects, hasWarned) = (runsEffects, false)
+        self.runsEffects = runsEffects
+        hasWarned = false
         effects.takeOver()
     }
 

@@ -55,9 +55,12 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
     init?(_ id: EffectID, _ outcome: EncodedOutcome) {
         switch outcome {
         case .result, .redirected: return nil
-        case .threw(let error, let message): (reason, thrown) = (message, error)
+        case .threw(let error, let message):
+            reason = message
+            thrown = error
         case .failed(let code, let message):
-            (reason, thrown) = (LockstepError.Code(code) == .methodThrew ? message : "\(code): \(message)", nil)
+            reason = LockstepError.Code(code) == .methodThrew ? message : "\(code): \(message)"
+            thrown = nil
         }
         self.id = id
     }

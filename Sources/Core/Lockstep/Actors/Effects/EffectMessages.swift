@@ -28,7 +28,8 @@ extension CallArguments {
 
     /// Returns the message with the next calls of one group to another. A single call needs no batch.
     static func ofForwarded(_ calls: [Outbox.Call], from group: GroupID, wantsResults: Bool) throws -> CallArguments {
-        let (first, later) = (calls[0], calls.dropFirst())
+        let first = calls[0]
+        let later = calls.dropFirst()
         let origin = ForwardedCalls.Origin(
             id: EffectID(group: group, place: first.place), incarnation: first.incarnation,
             later: later.isEmpty

@@ -46,7 +46,8 @@ struct EffectWorker: Sendable {
 
     /// Sends the first calls for a target, and returns the report on at least one of them.
     private func send(_ calls: [Outbox.Call], to target: GroupID) async throws -> DoneEffect {
-        var (calls, attempts) = (calls, 0)
+        var calls = calls
+        var attempts = 0
         while true {
             try Task.checkCancellation()
             let last = calls[calls.count - 1].place
@@ -66,7 +67,8 @@ struct EffectWorker: Sendable {
                 try Task.checkCancellation()
                 attempts += 1
                 // Callers wait for the messages between shards, and a new shard is not hosted at the first attempt.
-                let (id, isOfRuntime) = (EffectID(group: group, place: calls[0].place), calls[0].isOfRuntime)
+                let id = EffectID(group: group, place: calls[0].place)
+                let isOfRuntime = calls[0].isOfRuntime
                 try await pause(
                     after: error, attempts, id, upTo: isOfRuntime ? .milliseconds(500) : .seconds(60),
                     isQuiet: isOfRuntime)

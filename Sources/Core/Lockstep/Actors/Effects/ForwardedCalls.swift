@@ -17,7 +17,8 @@ struct ForwardedCalls {
         var wantsResults: Bool?
 
         var places: [EffectID.Place] {
-            let (first, later) = (id.place, later ?? [])
+            let first = id.place
+            let later = later ?? []
             return [first]
                 + stride(from: 1, to: later.count, by: 2).map {
                     .init(
@@ -77,7 +78,8 @@ struct ForwardedCalls {
     /// Passes over a message, because a canary was lost at it or an operator has skipped it. Returns the outcomes of its calls: those
     /// that have not run before fail.
     mutating func skip(_ origin: Origin, because reason: String) -> [PlacedOutcome] {
-        let (places, last) = (origin.places, lastPlace(of: origin))
+        let places = origin.places
+        let last = lastPlace(of: origin)
         let new = places.filter { place in last.map { place > $0 } ?? true }
         return note(
             origin, upTo: places[places.count - 1], new.map { .init(place: $0, outcome: .init(reason: reason)) })

@@ -111,7 +111,8 @@ struct Outbox {
     }
 
     private mutating func append(_ call: Call, to target: GroupID) {
-        (callCount, digest) = (callCount + 1, digest &+ call.digest)
+        callCount = callCount + 1
+        digest = digest &+ call.digest
         guard calls[target]?.append(call) == nil else { return }
         calls[target] = [call]
         noteNews(of: target)
@@ -143,7 +144,9 @@ struct Outbox {
         let before = callCount
         while let call = queue.first, call.place <= done.place, call.place.history == done.place.history {
             if !call.isOfRuntime { places.append(call.place) }
-            (callCount, digest, callsDone) = (callCount - 1, digest &- call.digest, callsDone + 1)
+            callCount = callCount - 1
+            digest = digest &- call.digest
+            callsDone = callsDone + 1
             queue.removeFirst()
         }
         if !queue.isEmpty { calls[target] = queue }
@@ -181,7 +184,10 @@ struct Outbox {
     }
 
     /// Allows every job to begin again.
-    mutating func beginAgain() { (hasNews, news) = (true, calls.keys.sorted { $0.name < $1.name }) }
+    mutating func beginAgain() {
+        hasNews = true
+        news = calls.keys.sorted { $0.name < $1.name }
+    }
 
     // MARK: - As state of the replica
 

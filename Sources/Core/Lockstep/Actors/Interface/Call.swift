@@ -20,13 +20,20 @@ public struct Call<Value>: Sendable {
     }
 
     @usableFromInline
-    init(_ reply: PendingReply, through queue: SendQueue) { (self.reply, way) = (reply, .member(queue)) }
+    init(_ reply: PendingReply, through queue: SendQueue) {
+        self.reply = reply
+        way = .member(queue)
+    }
 
     @usableFromInline
-    package init(routed reply: PendingReply) { (self.reply, way) = (reply, .routed) }
+    package init(routed reply: PendingReply) {
+        self.reply = reply
+        way = .routed
+    }
 
     init(_ update: ClientUpdate, decode: @escaping @Sendable ([UInt8]) throws -> Value) {
-        (reply, way) = (update.reply, .client(ClientResults(update, decode)))
+        reply = update.reply
+        way = .client(ClientResults(update, decode))
     }
 
     /// The identity of the call. Nil in a client; there, the error for an unknown outcome carries the identity.
@@ -96,6 +103,7 @@ final class ClientResults<Value>: Sendable {
     let decode: @Sendable ([UInt8]) throws -> Value
 
     init(_ update: ClientUpdate, _ decode: @escaping @Sendable ([UInt8]) throws -> Value) {
-        (self.update, self.decode) = (update, decode)
+        self.update = update
+        self.decode = decode
     }
 }

@@ -23,7 +23,10 @@ public struct BatchedCall<Value>: Sendable {
     private let index: Int
 
     @usableFromInline
-    init(results: BatchResults, index: Int) { (self.results, self.index) = (results, index) }
+    init(results: BatchResults, index: Int) {
+        self.results = results
+        self.index = index
+    }
 
     /// The result of the call.
     ///

@@ -31,7 +31,9 @@ public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codabl
                 "\(schema.type) has no update \"\(method)\" that takes one \(Argument.self). Give the full name of such a method."
             )
         }
-        (self.group, actorType, self.method) = (group, schema.type, found.number)
+        self.group = group
+        actorType = schema.type
+        self.method = found.number
     }
 }
 

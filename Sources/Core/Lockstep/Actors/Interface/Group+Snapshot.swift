@@ -9,7 +9,8 @@ extension Group {
     ///   ``LockstepError/Code/encodingFailed``, or ``LockstepError/Code/timedOut``.
     @discardableResult
     public func takeSnapshot(whole: Bool = false) async throws -> UInt64 {
-        let (channel, reply) = (try channel, PendingReply(onCancel: .ends))
+        let channel = try channel
+        let reply = PendingReply(onCancel: .ends)
         guard channel.options.durability != .inMemory else { throw LockstepError.notDurable(id) }
         let limit = timeout == .max ? channel.timeout : .nanoseconds(timeout)
         return try await reply.value(

@@ -15,7 +15,10 @@ public struct GroupMember<Replica: ReplicatedActor>: Sendable {
     /// The member that receives the calls.
     public let member: View.Member
 
-    init(_ group: Group<Replica>, _ member: View.Member) { (self.group, self.member) = (group, member) }
+    init(_ group: Group<Replica>, _ member: View.Member) {
+        self.group = group
+        self.member = member
+    }
 
     /// Runs a query or a direct method at the member.
     ///

@@ -91,7 +91,8 @@ public struct SchemaBuilder {
         var schema = ActorSchema(
             type: type, level: level, methods: methods, properties: properties, types: describer.shapes,
             isViewAware: isViewAware)
-        (schema.change, schema.caseNames) = (change, describer.caseNames.isEmpty ? nil : describer.caseNames)
+        schema.change = change
+        schema.caseNames = describer.caseNames.isEmpty ? nil : describer.caseNames
         schema.local = LocalSchema(
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps

@@ -54,8 +54,10 @@ public struct UpdateContext: Sendable {
 
     /// Enters a view with these replicas, which all support `level`.
     mutating func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
-        (callers, callerPlace) = (replicas, 0)
-        (viewNumber, self.level) = (view.number, level)
+        callers = replicas
+        callerPlace = 0
+        viewNumber = view.number
+        self.level = level
         seedView()
     }
 

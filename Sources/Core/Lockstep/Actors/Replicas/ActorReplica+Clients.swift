@@ -44,7 +44,8 @@ extension ActorReplica {
 
     private func note(_ record: SessionRecord, _ pending: PendingReply?, on actor: isolated Actor) {
         let system = actor.actorSystem
-        let (now, version) = (lockstep_monotonic_coarse_ns(), system.version)
+        let now = lockstep_monotonic_coarse_ns()
+        let version = system.version
         var ended: SessionKey?
         var outcome: CallOutcome?
         let failure: LockstepError? = system.withEffects { effects in

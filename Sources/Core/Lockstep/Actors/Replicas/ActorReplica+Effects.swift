@@ -28,9 +28,11 @@ extension ActorReplica {
         _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
-        let (all, wantsResults) = (origin.places, origin.wantsResults == true)
+        let all = origin.places
+        let wantsResults = origin.wantsResults == true
         let last = system.withEffects { $0.forwarded.lastPlace(of: origin) }
-        var (places, outcomes) = (all[...], [PlacedOutcome]())
+        var places = all[...]
+        var outcomes = [PlacedOutcome]()
         defer { system.origin = .task }
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }

@@ -12,8 +12,10 @@ extension ActorReplica {
             let present = Set(replicas.map(\.incarnation))
             audit.value.onceEqual.subtract(epoch.replicas.filter { !present.contains($0.incarnation) }.map(\.name))
         }
-        (epoch, readParts) = ((view, replicas, level), PartialMessages())
-        (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), [])
+        epoch = (view, replicas, level)
+        readParts = PartialMessages()
+        counts.value.executed = Array(repeating: 0, count: replicas.count)
+        counts.value.skipped = []
         counts.value.shown = counts.value.executed
         audit.value.pollRequests = [:]
         system.enter(view, replicas, at: level)

@@ -27,11 +27,15 @@ extension ActorReplica: RunnerHost {
         _ entries: UnsafeRawBufferPointer, of term: UInt64, after start: UInt64, _ callers: [WaitingCallers.Entry],
         within slice: ReplaySlice?, on actor: isolated Actor
     ) -> UInt64 {
-        var (index, offset, next) = (start, 0, 0)
-        let (note, skipped) = (crashNote, skippedEntries.filter { $0.term == term }.map(\.index))
+        var index = start
+        var offset = 0
+        var next = 0
+        let note = crashNote
+        let skipped = skippedEntries.filter { $0.term == term }.map(\.index)
         while let entry = LogEntry(in: entries, at: offset) {
             if index > start, slice?.ends(after: index) == true { break }
-            (index, offset) = (index + 1, offset + entry.size)
+            index = index + 1
+            offset = offset + entry.size
             note?.mark(index)
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {
@@ -81,7 +85,10 @@ extension ActorReplica: RunnerHost {
     }
 
     private func enter(_ view: LoggedView) {
-        if view.term != loggedView?.term { (epoch, history.value) = (nil, CallHistory()) }
+        if view.term != loggedView?.term {
+            epoch = nil
+            history.value = CallHistory()
+        }
         loggedView = view
         if let history = view.history { enter(history) }
         enter(view.view(of: system.incarnation), view.replicas, at: view.level)
@@ -99,9 +106,9 @@ extension ActorReplica: RunnerHost {
             try Self.read(state.open(), into: other)
             return {
                 replica.use(other)
-                (replica.system.isReplaying, replica.loggedView, replica.counts.value.updates) = (
-                    true, nil, state.header.updates
-                )
+                replica.system.isReplaying = true
+                replica.loggedView = nil
+                replica.counts.value.updates = state.header.updates
                 if let view = state.header.view { replica.enter(view) }
             }
         }
@@ -109,7 +116,8 @@ extension ActorReplica: RunnerHost {
 
     func endReplay(executed: [UInt64]) {
         // The log has no record of the messages that changed nothing, so it cannot tell the outcomes of calls.
-        (system.isReplaying, history.value) = (false, CallHistory())
+        system.isReplaying = false
+        history.value = CallHistory()
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
         system.planTimers()
         audit.value.forgetHashes(upTo: updates)

@@ -235,7 +235,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Replaces the actor by another instance.
-    func use(_ other: Actor) { (actor, system) = (other, other.actorSystem) }
+    func use(_ other: Actor) {
+        actor = other
+        system = other.actorSystem
+    }
 
     func discardState() {
         // Discarding only frees memory: a spare serves no call, and gets a new state before it is a replica again.
@@ -356,7 +359,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private func run(
         part header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?, on actor: isolated Actor
     ) {
-        let (part, sender) = (MessagePart(message.payload), system.member(message.sender).incarnation)
+        let part = MessagePart(message.payload)
+        let sender = system.member(message.sender).incarnation
         if part?.isExtra == true { counts.value.executed[message.sender] -= 1 }
         if let part, let whole = system.withEffects({ $0.parts.add(part, from: sender) }) {
             return run(SharedBytes(whole), after: message, pending, stampedBy: header, on: actor)

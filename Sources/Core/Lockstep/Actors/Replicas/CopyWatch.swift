@@ -20,7 +20,8 @@ struct CopyWatch {
     mutating func watch(_ state: inout CapturedState) {
         guard case let fixes = state.largeProperties, !fixes.isEmpty else { return }
         let token = Token()
-        (state.token, last) = (token, (token.holding, fixes.joined(separator: "; ")))
+        state.token = token
+        last = (token.holding, fixes.joined(separator: "; "))
     }
 
     /// Returns the fix if a capture was held during the last `nanoseconds`.

@@ -31,7 +31,8 @@ struct KeySearch {
     fileprivate init(in collection: any StateCollection, named property: String, at version: UInt64, _ queue: SendQueue)
     {
         let (others, sketches) = AsyncStream.makeStream(of: KeySketch.self)
-        (self.version, self.sketches) = (version, sketches)
+        self.version = version
+        self.sketches = sketches
         Task {
             let own = await BlockingThread.value(named: "lockstep-hash") { KeySketch(collection) }
             try await queue.send(Step.sketch(own, version: version).message(), for: .none)

@@ -79,7 +79,8 @@ struct StateAudit {
 
     /// Notes the hash of a version; returns the report for the other members.
     mutating func note(_ hash: Hash) -> Report {
-        let (hasher, duration) = (hash.hasher, hash.ended - hash.began)
+        let hasher = hash.hasher
+        let duration = hash.ended - hash.began
         // Hashing may take a hundredth of the time.
         if leavesOut, duration > (hash.began - lastHashed) / 100 {
             thinning = min(thinning + 1, 20)

@@ -19,7 +19,8 @@ public final class Client: Sendable {
 
     /// Waits until a member is connected.
     package init(through core: ClientCore) async throws {
-        (configuration, self.core) = (core.configuration, core)
+        configuration = core.configuration
+        self.core = core
         let reply = PendingReply(onCancel: .ends)
         core.orders.give(.submit(ClientCall(.connect, reply, deadline: configuration.connectTimeout.deadline)))
         try await reply.value(as: Void.self)
@@ -72,7 +73,9 @@ package final class ClientCore: Sendable {
     /// - Parameter orders: The orders for a loop that is run elsewhere.
     package init(_ configuration: ClientConfiguration, _ orders: ClientOrders, _ credentials: ChannelCredentials? = nil)
     {
-        (self.configuration, self.orders, self.credentials) = (configuration, orders, credentials)
+        self.configuration = configuration
+        self.orders = orders
+        self.credentials = credentials
     }
 
     convenience init(_ configuration: ClientConfiguration, logger: Logger) throws {

@@ -59,7 +59,8 @@ final class ClientChannel: Sendable {
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> ClientUpdate {
         try Task.checkCancellation()
-        let (reply, arguments) = (PendingReply(), try encode(arguments))
+        let reply = PendingReply()
+        let arguments = try encode(arguments)
         // Under the lock, so that the thread gets updates in the order of their numbers.
         let sequence = nextSequence.withLock { next in
             defer { next += 1 }

@@ -138,7 +138,8 @@ package final class ClientLoop: SocketLoop {
     private func settle(_ call: ClientCall) {
         if let sequence = call.sequence { call.session?.settle(sequence) }
         guard case .keep = call.content, let session = call.session else { return }
-        (session.isTelling, session.toldAt) = (false, now())
+        session.isTelling = false
+        session.toldAt = now()
     }
 
     private func expire() {
@@ -292,7 +293,8 @@ package final class ClientLoop: SocketLoop {
         if let cutOff, call.isLocal { return cutOff }
         if able.isEmpty, !call.avoided.isEmpty {
             // All members have refused the call, which may be temporary.
-            (call.avoided, call.retryAt) = ([], now() + ClientMap.pauseMin)
+            call.avoided = []
+            call.retryAt = now() + ClientMap.pauseMin
         } else if let target = call.target, able.isEmpty, map.isKnown {
             call.refusal = LockstepError(
                 .notReplica,
@@ -301,7 +303,10 @@ package final class ClientLoop: SocketLoop {
         } else {
             map.lookAround()
             // A member that has refused the call may be the only one in reach, and take it later.
-            if !call.avoided.isEmpty { (call.avoided, call.retryAt) = ([], now() + ClientMap.pauseMin) }
+            if !call.avoided.isEmpty {
+                call.avoided = []
+                call.retryAt = now() + ClientMap.pauseMin
+            }
             explore()
         }
         return nil
@@ -596,7 +601,8 @@ package final class ClientLoop: SocketLoop {
         let interval = configuration.sessionTimeout.nanoseconds / 3
         for session in sessions where session.failure == nil && !session.isTelling {
             guard session.isInDoubt || session.toldAt + interval <= now() else { continue }
-            (session.isTelling, session.isInDoubt) = (true, false)
+            session.isTelling = true
+            session.isInDoubt = false
             let deadline = configuration.sessionTimeout.deadline
             add(ClientCall(.keep, PendingReply(), in: session, deadline: deadline))
         }

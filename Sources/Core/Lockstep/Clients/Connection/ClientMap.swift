@@ -20,7 +20,10 @@ struct ClientMap {
     private var addresses: [NodeAddress] = []
     private var failures: [ClientPlace: (count: Int, until: Int64)] = [:]
 
-    init(cluster: String, seeds: [NodeAddress]) { (self.cluster, self.seeds) = (cluster, seeds) }
+    init(cluster: String, seeds: [NodeAddress]) {
+        self.cluster = cluster
+        self.seeds = seeds
+    }
 
     /// The members that groups may be called on.
     var members: [View.Member] { all.filter(\.role.hosts) }

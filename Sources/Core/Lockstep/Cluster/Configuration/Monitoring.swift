@@ -13,7 +13,10 @@ public struct Monitoring: Sendable, Hashable {
     public var password: String?
 
     /// Creates the settings of a port.
-    public init(listen: NodeAddress, password: String? = nil) { (self.listen, self.password) = (listen, password) }
+    public init(listen: NodeAddress, password: String? = nil) {
+        self.listen = listen
+        self.password = password
+    }
 }
 
 extension Monitoring: CustomReflectable {

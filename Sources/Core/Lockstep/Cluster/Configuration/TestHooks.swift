@@ -5,7 +5,8 @@ package final class TestHooks: Sendable, Hashable {
     let connectionFilter: ConnectionFilter
 
     package init(clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter) {
-        (self.clockAdvance, self.connectionFilter) = (clockAdvance, connectionFilter)
+        self.clockAdvance = clockAdvance
+        self.connectionFilter = connectionFilter
     }
 
     package static func == (one: TestHooks, other: TestHooks) -> Bool { one === other }

@@ -34,7 +34,10 @@ struct PlacementPoll: Codable, Sendable {
     }
 
     /// Drops the open question and its plan.
-    mutating func cancel() { (isOpen, planned) = (false, nil) }
+    mutating func cancel() {
+        isOpen = false
+        planned = nil
+    }
 
     mutating func note(_ answer: Answer, of node: UInt64, to question: UInt64) {
         if isOpen, question == number { answers[node] = answer }
@@ -80,5 +83,8 @@ struct PlacementPoll: Codable, Sendable {
     mutating func takePlanned() -> Set<UInt64>? { planned.take() }
 
     /// Notes that the replicas are where the placement wants them.
-    mutating func settle() { (planned, moves) = (nil, 0) }
+    mutating func settle() {
+        planned = nil
+        moves = 0
+    }
 }

@@ -54,7 +54,10 @@ struct Rebalancing {
     private mutating func add(_ group: Group, from: Int, to: Int?) {
         moves.append(Move(group: group.name, from: from, to: to))
         loads[from] -= 1
-        if let to { (loads[to], incoming[to]) = (loads[to] + 1, incoming[to] + 1) }
+        if let to {
+            loads[to] = loads[to] + 1
+            incoming[to] = incoming[to] + 1
+        }
     }
 
     /// Drops a surplus replica, or moves one away from a zone, rack or host that it shares. Returns false if there is no such move.

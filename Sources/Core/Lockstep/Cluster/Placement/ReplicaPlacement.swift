@@ -94,7 +94,8 @@ public struct PlacementContext: Sendable, Hashable {
 
     /// Creates a context from the members in rank order and the current replicas.
     public init(group: GroupID = "", members: [View.Member], current: [View.Member] = []) {
-        (self.group, self.members) = (group, members)
+        self.group = group
+        self.members = members
         self.current = current
     }
 }

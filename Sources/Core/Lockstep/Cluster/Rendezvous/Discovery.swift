@@ -65,7 +65,10 @@ package struct Discovery {
     var gathering = Gathering()
 
     package init(_ own: RendezvousHello, seeds: [NodeAddress], period: Int64, rules: Rules = .all, now: Int64) {
-        (self.own, self.period, self.rules, lastStep) = (own, period, rules, now)
+        self.own = own
+        self.period = period
+        self.rules = rules
+        lastStep = now
         self.seeds = seeds.sorted { ($0.host, $0.port) < ($1.host, $1.port) }
         if isSeed(own) { listen() }
     }
@@ -88,7 +91,8 @@ package struct Discovery {
         advance(to: now)
         if let index = contacts.firstIndex(where: { $0.id == hello.node.id }) {
             guard presence.number >= contacts[index].presence.number else { return }
-            (contacts[index].presence, contacts[index].heardAt) = (presence, awake)
+            contacts[index].presence = presence
+            contacts[index].heardAt = awake
         } else {
             contacts.append(Contact(hello: hello, presence: presence, since: awake, heardAt: awake))
         }
@@ -109,14 +113,16 @@ package struct Discovery {
             return enter(.member(ClusterReport(id: id, view: cluster.view, members: cluster.members)))
         }
         guard var report = stage.report else { return }
-        (report.view, report.members) = (cluster.view, cluster.members)
+        report.view = cluster.view
+        report.members = cluster.members
         stage = .member(report)
     }
 
     /// Notes whether this member hears a majority of its view.
     package mutating func note(hasMajority: Bool, stake: Stake) {
         guard var report = stage.report else { return }
-        (report.hasMajority, report.stake) = (hasMajority, stake)
+        report.hasMajority = hasMajority
+        report.stake = stake
         stage = .member(report)
     }
 
@@ -149,7 +155,10 @@ package struct Discovery {
 
     private mutating func listen() { if rules.contains(.listen) { quietAt = awake + 2 * period } }
 
-    mutating func enter(_ next: DiscoveryStage) { (stage, waitingSince) = (next, nil) }
+    mutating func enter(_ next: DiscoveryStage) {
+        stage = next
+        waitingSince = nil
+    }
 
     /// Returns true if a condition has held in every step of some periods. Each stage waits for one condition.
     mutating func hasLasted(_ condition: Bool, periods: Int64) -> Bool {

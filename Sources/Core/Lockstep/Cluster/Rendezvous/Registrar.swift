@@ -6,7 +6,8 @@ package struct RunningCluster: Sendable, Equatable {
     let members: [MeshNode]
 
     package init(view: UInt64, members: [MeshNode]) {
-        (self.view, self.members) = (view, members)
+        self.view = view
+        self.members = members
     }
 }
 
@@ -81,7 +82,9 @@ final class Registrar: SocketLoop {
 
     func follow(_ order: Order) {
         switch order {
-        case .answer(let cluster): (phase, patienceEnd) = (.running(cluster), nil)
+        case .answer(let cluster):
+            phase = .running(cluster)
+            patienceEnd = nil
         case .stop: turnsLeft = 16
         }
     }

@@ -10,7 +10,11 @@ package struct RendezvousHello: Equatable, Sendable, Codable {
     var mayFound: Bool = true
 
     package init(cluster: String, expected: Int, node: MeshNode, votes: [VoteSummary] = [], mayFound: Bool = true) {
-        (self.cluster, self.expected, self.node, self.votes, self.mayFound) = (cluster, expected, node, votes, mayFound)
+        self.cluster = cluster
+        self.expected = expected
+        self.node = node
+        self.votes = votes
+        self.mayFound = mayFound
     }
 
     /// Returns the message for this node if the nodes that wait already expect another number.

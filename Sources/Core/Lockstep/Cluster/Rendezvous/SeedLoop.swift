@@ -12,7 +12,8 @@ final class SeedConnection: Connection<RendezvousMessage> {
     var sentNumber: UInt64?
 
     init(_ socket: any ControlSocket, to seed: NodeAddress? = nil, for request: RendezvousRequest) {
-        (self.seed, silenceNanoseconds) = (seed, request.silenceNanoseconds)
+        self.seed = seed
+        silenceNanoseconds = request.silenceNanoseconds
         super.init(socket, Handshake(as: seed == nil ? .called : .caller, at: request.place, key: request.key))
     }
 
@@ -43,7 +44,9 @@ final class SeedLoop: SocketLoop {
     init(
         _ request: RendezvousRequest, _ network: NodeNetwork, own: MeshNode, publish: @escaping (SeedCalls.News) -> Void
     ) throws(RendezvousError) {
-        (self.request, self.network, self.publish) = (request, network, publish)
+        self.request = request
+        self.network = network
+        self.publish = publish
         discovery = Discovery(request.hello(of: own), seeds: network.seeds, period: request.period, now: now())
         sockets = try SocketSet(
             of: request.name, in: request.cluster, listeners: [network.endpoint.visitors], logger: request.logger)
@@ -72,7 +75,8 @@ final class SeedLoop: SocketLoop {
         if isTick {
             // A searching node must not wait long for a seed that starts, or for the end of its own waits.
             let ticksPerBeat = discovery.stage.report == nil ? 4 : 1
-            (nextTick, ticks) = (time + discovery.period / Int64(2 * ticksPerBeat), ticks + 1)
+            nextTick = time + discovery.period / Int64(2 * ticksPerBeat)
+            ticks = ticks + 1
             for seed in network.others { call(seed, at: time) }
             tell(isBeat: ticks % ticksPerBeat == 0)
         } else {

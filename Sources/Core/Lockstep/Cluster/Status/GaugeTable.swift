@@ -11,7 +11,9 @@ public struct GaugeTable: Sendable, Encodable {
 
         /// Creates a column.
         public init(_ name: String, heading: String, help: String) {
-            (self.name, self.heading, self.help) = (name, heading, help)
+            self.name = name
+            self.heading = heading
+            self.help = help
         }
     }
 
@@ -37,7 +39,9 @@ public struct GaugeTable: Sendable, Encodable {
 
     /// Creates a table without rows. The names of labels and metrics must be valid in Prometheus.
     public init(_ title: String, labels: [String], columns: [Column]) {
-        (self.title, self.labels, self.columns) = (title, labels, columns)
+        self.title = title
+        self.labels = labels
+        self.columns = columns
     }
 
     /// Adds a row. Ignores a row beyond ``rowsMax``, with a wrong number of labels or values, or with a value that is not finite.

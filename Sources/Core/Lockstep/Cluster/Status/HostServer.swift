@@ -14,7 +14,8 @@ final class HostServer: Sendable {
 
         /// - Parameter answer: Answers one connection, which is closed when it returns.
         init(at address: String, _ answer: @escaping @Sendable (LocalSocket) async -> Void) {
-            (self.address, self.answer) = (address, answer)
+            self.address = address
+            self.answer = answer
         }
 
         var use: ResourceUse {

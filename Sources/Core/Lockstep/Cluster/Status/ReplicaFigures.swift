@@ -35,7 +35,10 @@ public struct LockStatus: Sendable, Equatable, Encodable {
     public let waiting: Int
 
     package init(name: String, capacity: Int, holders: [String], waiters: [String], waiting: Int) {
-        (self.name, self.capacity) = (name, capacity)
-        (self.holders, self.waiters, self.waiting) = (holders, waiters, waiting)
+        self.name = name
+        self.capacity = capacity
+        self.holders = holders
+        self.waiters = waiters
+        self.waiting = waiting
     }
 }

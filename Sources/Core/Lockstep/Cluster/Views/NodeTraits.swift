@@ -16,7 +16,10 @@ package struct NodeTraits: Sendable, Hashable, Codable {
 
     package init() {}
 
-    package init(_ role: NodeRole, _ labels: NodeLabels) { (self.role, self.labels) = (role, labels) }
+    package init(_ role: NodeRole, _ labels: NodeLabels) {
+        self.role = role
+        self.labels = labels
+    }
 
     var isValid: Bool { labels.isValid && SharedMemoryRegion.isPollerCount(pollers) }
 }

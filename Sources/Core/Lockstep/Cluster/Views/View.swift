@@ -36,7 +36,11 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
             time: Timestamp, joined: [Member], left: [Member], failed: [Member], silent: [Member], slow: [Member] = []
         ) {
             self.slow = slow
-            (self.time, self.joined, self.left, self.failed, self.silent) = (time, joined, left, failed, silent)
+            self.time = time
+            self.joined = joined
+            self.left = left
+            self.failed = failed
+            self.silent = silent
         }
 
         /// All members that are gone, in the order of their ranks in the view before.
@@ -84,7 +88,10 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     }
 
     package init(number: UInt64, members: [Member], rank: Int, change: Change? = nil) {
-        (self.number, self.members, self.rank, self.change) = (number, members, rank, change)
+        self.number = number
+        self.members = members
+        self.rank = rank
+        self.change = change
     }
 
     /// True if a view may begin without any of `members`, which include this node. The rest of `members` may be dead,

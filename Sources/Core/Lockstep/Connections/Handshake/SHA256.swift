@@ -42,20 +42,34 @@ struct SHA256 {
             block[start..<start + 4].reduce(0) { $0 << 8 | UInt32($1) }
         }
         for index in 16..<64 {
-            let (early, late) = (words[index - 15], words[index - 2])
+            let early = words[index - 15]
+            let late = words[index - 2]
             let first = early.rotated(7) ^ early.rotated(18) ^ early >> 3
             let second = late.rotated(17) ^ late.rotated(19) ^ late >> 10
             words.append(words[index - 16] &+ first &+ words[index - 7] &+ second)
         }
-        var (a, b, c, d) = (state[0], state[1], state[2], state[3])
-        var (e, f, g, h) = (state[4], state[5], state[6], state[7])
+        var a = state[0]
+        var b = state[1]
+        var c = state[2]
+        var d = state[3]
+        var e = state[4]
+        var f = state[5]
+        var g = state[6]
+        var h = state[7]
         for index in 0..<64 {
             let choice = (e & f) ^ (~e & g)
             let first = h &+ (e.rotated(6) ^ e.rotated(11) ^ e.rotated(25)) &+ choice
             let sum = first &+ Self.constants[index] &+ words[index]
             let majority = (a & b) ^ (a & c) ^ (b & c)
             let other = (a.rotated(2) ^ a.rotated(13) ^ a.rotated(22)) &+ majority
-            (h, g, f, e, d, c, b, a) = (g, f, e, d &+ sum, c, b, a, sum &+ other)
+            h = g
+            g = f
+            f = e
+            e = d &+ sum
+            d = c
+            c = b
+            b = a
+            a = sum &+ other
         }
         for (index, word) in [a, b, c, d, e, f, g, h].enumerated() { state[index] &+= word }
     }

@@ -32,7 +32,8 @@ package class Connection<Message: ControlMessage> {
     private var queued: Deque<(bytes: ArraySlice<UInt8>, lane: UInt64, isLong: Bool)> = []
     private(set) var waitingBytes = 0
     /// The size of the largest message that is accepted, and the most bytes that may wait for the peer.
-    var (bytesMax, waitingBytesMax) = (Message.bytesMax, Message.waitingBytesMax)
+    var bytesMax = Message.bytesMax
+    var waitingBytesMax = Message.waitingBytesMax
     /// The time of the next attempt to send while the kernel has too many descriptors in flight; else `.max`.
     private(set) var retryAt = Int64.max
     /// The errno that has broken the connection.
@@ -54,7 +55,11 @@ package class Connection<Message: ControlMessage> {
 
     final var polled: pollfd { socket?.polled(forRoom: !outbox.isEmpty && retryAt == .max) ?? pollfd(reading: -1) }
 
-    final func close() { (socket, outbox, queued) = (nil, [], []) }
+    final func close() {
+        socket = nil
+        outbox = []
+        queued = []
+    }
 }
 
 // MARK: - Sending
@@ -63,7 +68,8 @@ extension Connection {
     /// Sends a message after the queued messages of its lane. Returns false if the connection is broken, or too many bytes wait.
     func send(_ message: Message, with descriptor: Descriptor? = nil) -> Bool {
         guard socket != nil else { return false }
-        let (bytes, lane) = (message.encoded(), message.lane)
+        let bytes = message.encoded()
+        let lane = message.lane
         waitingBytes += bytes.count
         if bytes.count > ControlLimit.messageBytesMax {
             queued.append((bytes.dropFirst(ControlHeader.size), lane, true))

@@ -48,7 +48,8 @@ package struct IncomingSocket {
     var channel: FabricChannel?
 
     package init(socket: any ControlSocket, channel: FabricChannel? = nil) {
-        (self.socket, self.channel) = (socket, channel)
+        self.socket = socket
+        self.channel = channel
     }
 }
 

@@ -49,7 +49,8 @@ final class ReadySet {
         /// Takes the descriptor and events of a poll entry; nil if the entry requests nothing.
         init?(_ polled: pollfd) {
             guard polled.fd >= 0, polled.events > 0 else { return nil }
-            (number, events) = (polled.fd, UInt32(polled.events))
+            number = polled.fd
+            events = UInt32(polled.events)
         }
     }
 }

@@ -26,6 +26,7 @@ package struct RejectionLog {
         logger.warning(
             "a process was turned away",
             metadata: metadata.merging(["others since the last line": "\(untold)"]) { $1 })
-        (quietUntil, untold) = (now + 1_000_000_000, 0)
+        quietUntil = now + 1_000_000_000
+        untold = 0
     }
 }

@@ -146,7 +146,8 @@ extension SocketLoop {
     }
 
     func reject(_ link: Link, for flaw: ControlFlaw) {
-        let (owner, mend) = (sockets.owner, "Run the same version of Lockstep in all processes.")
+        let owner = sockets.owner
+        let mend = "Run the same version of Lockstep in all processes."
         switch flaw {
         case .malformed(let flaw):
             reject(link, .malformed, "\(owner) cannot read a message of this process: \(flaw). \(mend)")
@@ -206,7 +207,10 @@ package final class SocketSet<Message: ControlMessage, Link: Connection<Message>
     @discardableResult
     func close() -> [Order] {
         for link in links { link.close() }
-        (ready, links, linksByNumber, listeners) = (nil, [], [:], [])
+        ready = nil
+        links = []
+        linksByNumber = [:]
+        listeners = []
         return orders.close()
     }
 

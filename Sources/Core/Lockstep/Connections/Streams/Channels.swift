@@ -11,7 +11,10 @@ package struct ChannelAddress: Hashable, Sendable, Codable {
     /// True for the channels on which a member serves its mirror.
     package var isForMirror = false
 
-    package init(id: UInt64, port: NodeAddress?) { (self.id, self.port) = (id, port) }
+    package init(id: UInt64, port: NodeAddress?) {
+        self.id = id
+        self.port = port
+    }
 
     /// The text that the handshake signs. A mirror may call a member's port after the member has restarted, and must not take the
     /// other incarnation for another key.
@@ -112,7 +115,8 @@ package final class Channels: SocketLoop {
         sockets = try SocketSet(
             of: credentials.identity.name, in: credentials.identity.cluster, listeners: listeners,
             logger: credentials.logger)
-        (self.credentials, self.address) = (credentials, address)
+        self.credentials = credentials
+        self.address = address
         comingIn?.setOpen(true)
     }
 

@@ -28,7 +28,9 @@ package final class RenewingCredentials: StreamCredentials {
     ///
     /// - Parameter read: Reads the files and checks them.
     package init(_ paths: [String], logger: Logger, read: @escaping Read) throws(LockstepError) {
-        (self.paths, self.read, self.logger) = (paths, read, logger)
+        self.paths = paths
+        self.read = read
+        self.logger = logger
         let versions = paths.map(FileVersion.init)
         state = Mutex(State(credentials: try read(), used: versions, seen: versions))
     }
@@ -57,7 +59,11 @@ package final class RenewingCredentials: StreamCredentials {
         do {
             let credentials = try read()
             guard paths.map(FileVersion.init) == versions else { return }
-            state.withLock { ($0.credentials, $0.used, $0.flaw) = (credentials, versions, nil) }
+            state.withLock {
+                $0.credentials = credentials
+                $0.used = versions
+                $0.flaw = nil
+            }
             logger.notice(
                 "new connections use the renewed certificate files",
                 metadata: ["valid until": "\(utcText(credentials.validUntil))"])
@@ -83,8 +89,9 @@ private struct FileVersion: Equatable {
     init?(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
-        (inode, size, seconds, nanoseconds) = (
-            status.st_ino, Int(status.st_size), status.st_ctim.tv_sec, status.st_ctim.tv_nsec
-        )
+        inode = status.st_ino
+        size = Int(status.st_size)
+        seconds = status.st_ctim.tv_sec
+        nanoseconds = status.st_ctim.tv_nsec
     }
 }

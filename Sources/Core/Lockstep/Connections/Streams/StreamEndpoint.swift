@@ -17,9 +17,13 @@ final class StreamEndpoint: Sendable {
     /// - Parameter logger: Receives why connections were refused.
     /// - Throws: `RendezvousError.rejected` if the address is not available.
     init(at address: NodeAddress, _ caller: StreamCaller, logger: Logger) async throws {
-        let (visitors, nodes, clients) = (try StreamQueue(), try StreamQueue(), try StreamQueue())
-        let (channels, mirrors) = (try StreamQueue(), try StreamQueue())
-        (self.channels, self.mirrors) = (channels, mirrors)
+        let visitors = try StreamQueue()
+        let nodes = try StreamQueue()
+        let clients = try StreamQueue()
+        let channels = try StreamQueue()
+        let mirrors = try StreamQueue()
+        self.channels = channels
+        self.mirrors = mirrors
         port = try await caller.network.listen(at: address, caller.security, limits: caller.limits, logger: logger) {
             stream in
             switch stream.purpose {
@@ -30,7 +34,10 @@ final class StreamEndpoint: Sendable {
             default: nodes.add(stream)
             }
         }
-        (self.visitors, self.nodes, self.clients, self.caller) = (visitors, nodes, clients, caller)
+        self.visitors = visitors
+        self.nodes = nodes
+        self.clients = clients
+        self.caller = caller
     }
 
     /// Listens as soon as the name in `address` resolves to this host. The DNS may learn of a new host after its node starts.

@@ -52,5 +52,8 @@ package struct IncomingStream: Sendable {
     let socket: any StreamSocket
     let purpose: StreamPurpose
 
-    package init(socket: any StreamSocket, purpose: StreamPurpose) { (self.socket, self.purpose) = (socket, purpose) }
+    package init(socket: any StreamSocket, purpose: StreamPurpose) {
+        self.socket = socket
+        self.purpose = purpose
+    }
 }

@@ -4,7 +4,8 @@ package struct ClientRequestHandler: Sendable {
     let registry: GroupRegistry
 
     package init(node: String, registry: GroupRegistry) {
-        (self.node, self.registry) = (node, registry)
+        self.node = node
+        self.registry = registry
     }
 
     typealias Reply = @Sendable (ClientMessage) -> Void

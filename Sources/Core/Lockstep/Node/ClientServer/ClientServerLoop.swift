@@ -35,7 +35,9 @@ package final class ClientServerLoop: SocketLoop {
         _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
         _ logger: Logger
     ) throws(RendezvousError) {
-        (self.handler, self.cluster, self.key) = (handler, cluster, key)
+        self.handler = handler
+        self.cluster = cluster
+        self.key = key
         sockets = try SocketSet(of: handler.node, in: cluster, listeners: listeners, logger: logger)
     }
 
@@ -137,7 +139,9 @@ package final class ClientServerLoop: SocketLoop {
     private func way(_ key: ClientGuest.Way, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
         if let way = guest.ways[key] { return way }
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)
-        let (handler, orders, guestNumber) = (handler, sockets.orders, guest.number)
+        let handler = handler
+        let orders = sockets.orders
+        let guestNumber = guest.number
         Task {
             for await job in jobs {
                 await handler.begin(job.request, as: job.number) { message in
@@ -268,7 +272,8 @@ package final class ClientServerLoop: SocketLoop {
     package func resumeSending(on guest: ClientGuest) {
         for watch in guest.watches where !watch.isWaiting {
             do {
-                let (orders, number) = (sockets.orders, guest.number)
+                let orders = sockets.orders
+                let number = guest.number
                 while guest.socket != nil, guest.waitingBytes < ClientLimit.changesBytesMax,
                     let message = try watch.next(news: { [session = watch.session] in
                         orders.give(.news(session, for: number, $0))

@@ -14,7 +14,9 @@ final class ClientWatch {
     init(
         _ feed: ChangeFeed, _ type: any ReplicatedActor.Type, for session: SessionKey, after version: UInt64
     ) {
-        (self.feed, self.type, self.session) = (feed, type, session)
+        self.feed = feed
+        self.type = type
+        self.session = session
         known = version
         position = .version(version)
     }
@@ -48,7 +50,8 @@ final class ClientWatch {
         // The reply may belong to another watch of the session.
         // A reply that has failed belongs to a watch that has ended.
         guard news === reply, let position = try? reply.outcome(as: ChangeFeed.Position.self) else { return }
-        (self.position, news) = (position, nil)
+        self.position = position
+        news = nil
     }
 }
 

@@ -29,7 +29,8 @@ final class CatalogueFeed: Sendable {
 
     private func publish(_ catalogue: CatalogueState, _ view: View) {
         let readers = state.withLock { state in
-            (state.latest, state.count) = ((catalogue, view), state.count + 1)
+            state.count = state.count + 1
+            state.latest = (catalogue, view)
             return state.readers
         }
         for reader in readers.values { reader.yield() }

@@ -16,7 +16,9 @@ struct GroupDeleter: Sendable {
     private var manifest: Manifest? { registry.pollers.log?.store.manifest }
 
     init(registry: GroupRegistry, catalogue: CatalogueFeed, configuration: NodeConfiguration) {
-        (self.registry, self.catalogue, self.configuration) = (registry, catalogue, configuration)
+        self.registry = registry
+        self.catalogue = catalogue
+        self.configuration = configuration
         let manifest = registry.pollers.log?.store.manifest
         needsRound = manifest?.deleted != nil || manifest?.groups.values.contains { $0.stored.vote.origin != 0 } == true
     }
@@ -116,7 +118,8 @@ struct GroupDeleter: Sendable {
             if first.round == 0 { try await report(.recorded([])) }
             try await report(first.lacking(manifest?.deleted ?? []))
         }
-        var (done, places) = (UInt64(0), [(place: ShardPlace, channel: CallChannel)]())
+        var done = UInt64(0)
+        var places = [(place: ShardPlace, channel: CallChannel)]()
         while true {
             let (state, view) = try await catalogue.first { state, view in
                 state.deletions.round > done
@@ -183,7 +186,8 @@ struct GroupDeleter: Sendable {
     }
 
     private func close(_ channel: CallChannel) async {
-        let (group, pollers) = (channel.group, registry.pollers)
+        let group = channel.group
+        let pollers = registry.pollers
         await withCheckedContinuation { (closed: CheckedContinuation<Void, Never>) in
             // In order, so that the group's poller has ended the view in which the group ran.
             pollers.runInOrder(

@@ -27,7 +27,9 @@ final class HostingProgress: Sendable {
     private let state = Mutex(State())
 
     init(_ registry: GroupRegistry, _ catalogue: CatalogueFeed, patience: Duration) {
-        (self.registry, self.catalogue, self.patience) = (registry, catalogue, patience)
+        self.registry = registry
+        self.catalogue = catalogue
+        self.patience = patience
     }
 
     func noteRunning() { state.withLock { $0.isRunning = true } }
@@ -35,7 +37,12 @@ final class HostingProgress: Sendable {
     /// Runs a call of `host`.
     func track(_ group: GroupID, _ host: () async throws -> CallChannel) async throws -> CallChannel {
         state.withLock { $0.callsInProgress += 1 }
-        defer { state.withLock { ($0.callsInProgress, $0.lastCall) = ($0.callsInProgress - 1, now()) } }
+        defer {
+            state.withLock {
+                $0.callsInProgress = $0.callsInProgress - 1
+                $0.lastCall = now()
+            }
+        }
         do {
             let channel = try await host()
             state.withLock { _ = $0.failed.remove(group.name) }

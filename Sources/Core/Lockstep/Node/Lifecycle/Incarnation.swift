@@ -171,7 +171,8 @@ final class Incarnation: Sendable {
                 await sleepUnlessCancelled(for: .milliseconds(1))
             }
         }
-        let (channels, clients) = (registry.hosted, clientServer.withLock { $0 }?.drain())
+        let channels = registry.hosted
+        let clients = clientServer.withLock { $0 }?.drain()
         for channel in channels where channel.actorType != nil {
             channel.queue.changeAdmission { $0.isLeaving = true }
             await wait { !channel.queue.isBeingWritten }

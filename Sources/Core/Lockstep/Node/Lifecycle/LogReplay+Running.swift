@@ -11,7 +11,8 @@ extension LogReplay {
     {
         // An actor needs the actor system of a node.
         let node = try await Node.join(.alone(named: "replay"))
-        let (registry, reply) = (node.lifecycle.incarnation.registry, PendingReply(onCancel: .ends))
+        let registry = node.lifecycle.incarnation.registry
+        let reply = PendingReply(onCancel: .ends)
         do {
             let channel = try registry.reserve(
                 group, schema: Replica.schema, of: Replica.self, options: GroupOptions(), placement: .everyone)
@@ -72,7 +73,8 @@ extension LogReplay {
     ) async throws -> Replica.Handle {
         if hosted == group { _exit(await report(make)) }
         var options = options
-        (options.durability, options.sends) = (.inMemory, true)
+        options.durability = .inMemory
+        options.sends = true
         return Replica.Handle(
             Group(try await node.lifecycle.incarnation.registry.host(hosted, options, .everyone, { _, _ in }, make)))
     }
@@ -108,9 +110,8 @@ extension NodeConfiguration {
     /// Returns the configuration of a cluster that no other node can join. It has no data directory and no network.
     static func alone(named name: String) -> NodeConfiguration {
         var configuration = NodeConfiguration(cluster: "replay-\(randomNumber())", name: name, expecting: 1)
-        (configuration.fabric, configuration.key) = (
-            .sharedMemory, .secret((0..<32).map { _ in UInt8(truncatingIfNeeded: randomNumber()) })
-        )
+        configuration.key = .secret((0..<32).map { _ in UInt8(truncatingIfNeeded: randomNumber()) })
+        configuration.fabric = .sharedMemory
         return configuration
     }
 }

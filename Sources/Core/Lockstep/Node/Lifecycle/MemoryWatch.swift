@@ -19,7 +19,8 @@ final class MemoryWatch: Sendable {
         guard let limit = limitBytes ?? ResidentMemory.limitBytes().map({ $0 / 5 * 4 }), limit < .max else {
             return nil
         }
-        (self.limitBytes, self.registry) = (limit, registry)
+        self.limitBytes = limit
+        self.registry = registry
     }
 
     /// True while the node refuses new updates.
@@ -45,7 +46,8 @@ final class MemoryWatch: Sendable {
     private func run() {
         // Removing scattered entries frees no whole page, but new entries can take their places. These gaps count as free. Their
         // share is limited, because larger entries would not fit into them.
-        var (allocatedAtLimit, gapBytes) = (nil as Int?, 0)
+        var allocatedAtLimit = nil as Int?
+        var gapBytes = 0
         for sample in 0... {
             let wakes = sleeper.wakes
             if isStopped.load(ordering: .sequentiallyConsistent) { return }
@@ -56,7 +58,10 @@ final class MemoryWatch: Sendable {
                 gapBytes = min(max(0, allocatedAtLimit - lockstep_heap_allocated_bytes()), limitBytes / 6)
             }
             if let bytes = ResidentMemory.usedBytes {
-                if bytes < resumeBytes { (allocatedAtLimit, gapBytes) = (nil, 0) }
+                if bytes < resumeBytes {
+                    allocatedAtLimit = nil
+                    gapBytes = 0
+                }
                 note(usedBytes: bytes - gapBytes)
             }
             sleeper.sleep(since: wakes, until: Self.period.deadline)

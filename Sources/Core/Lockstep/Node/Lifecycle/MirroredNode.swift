@@ -47,7 +47,10 @@ package struct MirroredNode: Sendable {
         guard let log = incarnation.registry.pollers.log, let fence = log.fence, let policy = log.configuration.mirror,
             log.configuration.role.hosts
         else { return nil }
-        (self.incarnation, self.log, self.fence, self.policy) = (incarnation, log, fence, policy)
+        self.incarnation = incarnation
+        self.log = log
+        self.fence = fence
+        self.policy = policy
     }
 
     package var logger: Logger { log.logger }
@@ -118,7 +121,8 @@ package struct MirroredNode: Sendable {
 
     /// Reads the ends of the logs on the pollers. The result is nil if the other members may have gone on without this one.
     package func survey(then done: @escaping @Sendable (Survey?) -> Void) {
-        let (pollers, manifest) = (incarnation.registry.pollers, manifest)
+        let pollers = incarnation.registry.pollers
+        let manifest = manifest
         guard let (catalogue, view) = incarnation.deleter.catalogue.latest, pollers.lease.holds else {
             return done(nil)
         }

@@ -38,7 +38,8 @@ private final class GroupLife: Sendable {
     private let first = Mutex<(channel: CallChannel, requests: Set<DeletedHistory>)?>(nil)
 
     init(_ group: GroupID, _ open: @escaping @Sendable (GroupRegistry) async throws -> CallChannel) {
-        (self.group, self.open) = (group, open)
+        self.group = group
+        self.open = open
     }
 
     func host(in incarnation: Incarnation) async throws -> CallChannel {

@@ -28,7 +28,8 @@ extension Node {
     package func followTestClock() async -> (nextTimer: Duration?, effects: Int) {
         let registry = lifecycle.incarnation.registry
         await membership.followTestClock()
-        var (dues, effects) = ([Timestamp](), 0)
+        var dues = [Timestamp]()
+        var effects = 0
         for channel in registry.hosted where await channel.state == .active {
             // A replica that has just ended has no work.
             guard let work = try? await channel.onReplica({ ($0.replanTimers(), $0.effects.outbox) }) else { continue }

@@ -230,7 +230,8 @@ public final class Node: Sendable {
 
     /// Begins to accept channels for this node's present incarnation. One module of a node may do so.
     package func acceptChannels() throws -> sending Channels {
-        let (incarnation, configuration) = (lifecycle.incarnation, configuration)
+        let incarnation = lifecycle.incarnation
+        let configuration = configuration
         let credentials = ChannelCredentials(
             identity: NodeIdentity(cluster: configuration.cluster, name: configuration.name),
             key: try configuration.key.load(), caller: nil, logger: incarnation.logger)

@@ -168,7 +168,8 @@ extension Incarnation {
         // Before the survey, which would miss a group that is hosted meanwhile.
         let hostingObstacle = hosting.obstacle(excusingNewGroups: survey.wasReady)
         await survey.read(registry, into: &report)
-        let (view, region) = (membership.view, membership.resources.region)
+        let view = membership.view
+        let region = membership.resources.region
         report.view = view.number
         report.members = view.members
         for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }

@@ -41,7 +41,8 @@ struct ClockComparison {
         }
         clocks = latest
         let followed = choose(own: own)
-        (offset, followsAnother) = (followed.lowerBound, !Self.agree(own, followed))
+        offset = followed.lowerBound
+        followsAnother = !Self.agree(own, followed)
         isConclusive = isConfirmed || clocks.count > others.count
         errors = clocks.filter { !Self.agree($0.value, followed) }.mapValues { $0.lowerBound - offset }
     }

@@ -12,12 +12,15 @@ extension Membership {
             let reading = machine.wallClock(of: member)
             return (member.incarnation, reading.map { $0.time - now()...$0.time - $0.readAfter })
         }
-        let (before, wall, after) = (now(), readWallClock(), now())
+        let before = now()
+        let wall = readWallClock()
+        let after = now()
         clocks.compare(own: wall - after...wall - before, others: others)
         let clock = resources.pollers.clock
         clock.set(offset: clocks.offset + (configuration.testHooks?.clockAdvance() ?? 0))
         if clocks.isConclusive, !clock.isCompared { clock.isCompared = true }
-        (machine.wallClock, machine.hostTime) = (UInt64(clamping: wall), UInt64(clamping: clock.nanoseconds))
+        machine.wallClock = UInt64(clamping: wall)
+        machine.hostTime = UInt64(clamping: clock.nanoseconds)
         noteWrongClocks(at: after)
     }
 

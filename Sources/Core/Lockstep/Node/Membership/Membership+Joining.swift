@@ -81,7 +81,8 @@ extension Membership {
             incarnation: .random(in: 1 ... .max), region: region, deadline: deadline,
             key: try configuration.key.load(), logger: logger
         )
-        (request.traits, request.founding) = (configuration.traits, founding)
+        request.traits = configuration.traits
+        request.founding = founding
         request.traits.hasRejoined = isRejoining
         request.period = Discovery.period(for: configuration.failureTimeout)
         do {

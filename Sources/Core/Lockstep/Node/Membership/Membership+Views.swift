@@ -58,7 +58,8 @@ extension Membership {
     private func limitWait(for holders: PeerSet) {
         holderAlarm.take()?.cancel()
         guard !holders.isEmpty, rendezvous.seeds != nil, resources.pollers.stake == .durable else { return }
-        let (view, names) = (machine.view.number, holders.compactMap { places[$0]?.name }.sorted())
+        let view = machine.view.number
+        let names = holders.compactMap { places[$0]?.name }.sorted()
         let patience = Discovery.resumingPeriods * Discovery.period(for: configuration.failureTimeout)
         holderAlarm = Task {
             try await sleep(for: .nanoseconds(patience))

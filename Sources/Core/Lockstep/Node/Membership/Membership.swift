@@ -113,8 +113,12 @@ public actor Membership {
         _ me: MemberRecord, in view: MembershipView, _ configuration: NodeConfiguration, _ resources: NodeResources,
         _ rendezvous: Rendezvous, _ inbox: MeshInbox, feed: ViewFeed?, logger: Logger
     ) throws {
-        (self.me, self.configuration, self.resources) = (me, configuration, resources)
-        (self.rendezvous, self.inbox, self.logger) = (rendezvous, inbox, logger)
+        self.me = me
+        self.configuration = configuration
+        self.resources = resources
+        self.rendezvous = rendezvous
+        self.inbox = inbox
+        self.logger = logger
         // No task sees view 0: the join returns when a real one is published.
         self.feed = try feed ?? ViewFeed(View(MembershipView(number: 0, members: [me]), me: me))
         exchange = StateExchange(pollers: resources.pollers, mesh: rendezvous.mesh) {

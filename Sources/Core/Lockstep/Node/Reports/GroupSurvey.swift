@@ -31,7 +31,8 @@ final class GroupSurvey: Sendable {
         /// Begins a reading, and returns whether it is complete.
         mutating func begin(groups: Int) -> Bool {
             guard groups <= fewGroups || now() >= completeAt else { return false }
-            (resources, completeAt) = ([], now() + completeInterval)
+            resources = []
+            completeAt = now() + completeInterval
             return true
         }
     }
@@ -43,7 +44,8 @@ final class GroupSurvey: Sendable {
         /// The last answers about each group, by its shard.
         var groups: [GroupReport?] = []
         /// The shards that pollers have read since the last reading, and those of them in which a member was behind.
-        var (fresh, delayed) = ([Int](), [Int]())
+        var fresh = [Int]()
+        var delayed = [Int]()
         /// The last resources of the replicas that work without their poller, by shard.
         var apart: [Int: [ResourceUse]] = [:]
         /// The unanswered questions, with the time at which and the look in which they were asked.
@@ -80,7 +82,8 @@ final class GroupSurvey: Sendable {
 
     /// Adds the pollers, the groups in the order of their hosting, and their resources. One reading may run at a time.
     func read(_ registry: GroupRegistry, into report: inout NodeReport) async {
-        let (pollers, channels) = (registry.pollers.all, registry.hosted)
+        let pollers = registry.pollers.all
+        let channels = registry.hosted
         let shards = channels.map { $0.shard }
         state.withLock { state in
             while state.pollers.count < pollers.count { state.pollers.append(PollerAnswer()) }
@@ -88,7 +91,8 @@ final class GroupSurvey: Sendable {
             // Deleted groups leave their shards.
             let hosted = Set(shards)
             for shard in state.groups.indices where !hosted.contains(shard) {
-                (state.groups[shard], state.apart[shard]) = (nil, nil)
+                state.groups[shard] = nil
+                state.apart[shard] = nil
             }
         }
         await ask(pollers) { [self] loop, poller in
@@ -193,7 +197,8 @@ final class GroupSurvey: Sendable {
         }
         guard isFree else { return }
         replica.inspect { [self] replica in
-            let (figures, resources) = (replica?.figures ?? ReplicaFigures(), replica?.resources ?? [])
+            let figures = replica?.figures ?? ReplicaFigures()
+            let resources = replica?.resources ?? []
             state.withLock { state in
                 state.groups[shard]?.replica = figures
                 if isApart {
@@ -208,7 +213,9 @@ final class GroupSurvey: Sendable {
 
     /// Reads the numbers that need no poller, and lets the queue measure updates from now on.
     private func read(_ channel: CallChannel) {
-        let (queue, shard, name) = (channel.queue, channel.shard, channel.group.name)
+        let queue = channel.queue
+        let shard = channel.shard
+        let name = channel.group.name
         let histogram =
             queue.state.withLock { $0.sampler.histogram }
             ?? DurationHistogram(DurationHistogram.updatesName, [("group", name)])
@@ -220,11 +227,13 @@ final class GroupSurvey: Sendable {
             )
         }
         let calls = ResourceUse(.waitingCalls, max(senders, queries, queue.waiters.count), of: CallLimit.waitingMax)
-        let (kept, counts) = (queue.changes.use, histogram.counts)
+        let kept = queue.changes.use
+        let counts = histogram.counts
         let uses = [calls, kept.changes, kept.bytes, ring, channel.past.withLock { $0 }?.use]
         state.withLock { state in
             var group = state.groups[shard].take() ?? GroupReport(channel)
-            (group.replicas, group.waitingSenders) = (replicas, senders)
+            group.replicas = replicas
+            group.waitingSenders = senders
             if counts.count > 0 { group.latency = counts }
             if let failure { group.note(.failed, failure.message, []) }
             state.groups[shard] = group
@@ -258,6 +267,8 @@ extension GroupReport {
     ) {
         guard self.state != .failed else { return }
         self.waitsForRollout = waitsForRollout
-        (self.state, self.reason, self.delayedBy) = (state, reason, delayedBy)
+        self.state = state
+        self.reason = reason
+        self.delayedBy = delayedBy
     }
 }

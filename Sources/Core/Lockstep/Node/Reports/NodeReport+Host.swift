@@ -16,7 +16,8 @@ extension NodeReport {
 
     /// Adds the data directory, and the logs of the groups.
     mutating func read(_ log: NodeLog) {
-        let (path, histories) = (log.store.disk.path, log.store.manifest.groups)
+        let path = log.store.disk.path
+        let histories = log.store.manifest.groups
         disk = DiskReport(
             path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts,
             spareBytes: log.store.spareBytes)

@@ -38,8 +38,11 @@ extension BlockFrame {
     /// Reads a head; nil if no correct peer writes it.
     fileprivate init?(_ head: UnsafeRawBufferPointer, blockBytes: Int) {
         func word(_ index: Int) -> UInt64 { head.load(fromByteOffset: 8 * index, as: UInt64.self) }
-        let (first, origin) = (word(0), Int(head[1]))
-        let (size, start, end) = (Int(clamping: word(3)), Int(clamping: word(5)), Int(clamping: word(6)))
+        let first = word(0)
+        let origin = Int(head[1])
+        let size = Int(clamping: word(3))
+        let start = Int(clamping: word(5))
+        let end = Int(clamping: word(6))
         guard let kind = Kind(rawValue: UInt8(truncatingIfNeeded: first)), origin < Peer.countMax,
             size <= 2 * ValueLimit.range.upperBound, start <= end, end <= size, end - start <= blockBytes
         else { return nil }
@@ -71,7 +74,10 @@ struct BlockLink {
     private var published = (sent: 0, taken: 0)
 
     init(to peer: Peer, from me: Peer, view: UInt64, _ layout: BulkLayout, _ fabric: any Fabric) {
-        (self.peer, self.me, self.layout, mirror) = (peer, me, layout, fabric.mirror(of: peer))
+        self.me = me
+        self.layout = layout
+        mirror = fabric.mirror(of: peer)
+        self.peer = peer
         tag = view << Self.countBits
     }
 
@@ -117,7 +123,8 @@ struct BlockLink {
         guard inFlight < layout.window else { return false }
         let block = notices.isEmpty && mayBeBlock ? takeBlock() : nil
         guard let frame = block?.frame ?? notices.popFirst() else { return false }
-        let (region, start) = (fabric.region, window + slot(sent))
+        let region = fabric.region
+        let start = window + slot(sent)
         if sent == 0 {
             region.store(UInt64(window), at: layout.frames(for: peer))
             fabric.push(layout.frames(for: peer)..<layout.frames(for: peer) + 8, to: PeerSet([peer]))
@@ -131,7 +138,9 @@ struct BlockLink {
 
     /// Drops the waiting frames, and tells the peer that no more will come.
     mutating func close(on fabric: any Fabric) {
-        (notices, blocks, sent) = ([], [], Self.closed)
+        notices = []
+        blocks = []
+        sent = Self.closed
         _ = publish(on: fabric)
     }
 

@@ -26,7 +26,9 @@ final class BlockRelay {
 
     /// - Parameter peers: The members whose memory this node does not share.
     init(_ store: BulkStore, in view: View, with peers: [Peer], on fabric: any Fabric) {
-        (self.store, self.view, me) = (store, view.number, view.me.peer)
+        self.store = store
+        me = view.me.peer
+        self.view = view.number
         links = peers.map { BlockLink(to: $0, from: view.me.peer, view: view.number, store.layout, fabric) }
     }
 
@@ -86,7 +88,8 @@ final class BlockRelay {
     ///
     /// - Returns: False if the region has no room for a link's slots.
     private func sendWaiting(on fabric: any Fabric) -> Bool {
-        var (inFlight, idle) = (links.reduce(0) { $0 + $1.inFlight }, 0)
+        var inFlight = links.reduce(0) { $0 + $1.inFlight }
+        var idle = 0
         var place = firstLink
         while idle < links.count {
             idle += 1
@@ -94,7 +97,9 @@ final class BlockRelay {
             guard links[place].hasWaiting else { continue }
             guard let window = store.window(for: links[place].peer) else { return false }
             if links[place].sendNext(mayBeBlock: inFlight < store.layout.window, through: window, on: fabric) {
-                (inFlight, idle, firstLink) = (inFlight + 1, 0, (place + 1) % links.count)
+                inFlight = inFlight + 1
+                idle = 0
+                firstLink = (place + 1) % links.count
             }
         }
         return true
@@ -106,7 +111,10 @@ final class BlockRelay {
         for (_, message) in outgoing.sorted(by: { $0.key < $1.key }) {
             message.reply.succeed(BulkStore.Outcome.refused)
         }
-        (links, outgoing, incoming, hasWaiting) = ([], [:], [:], false)
+        links = []
+        outgoing = [:]
+        incoming = [:]
+        hasWaiting = false
     }
 
     /// Returns false if there is no memory for the frame's message.

@@ -34,7 +34,10 @@ final class BufferPool: Sendable {
         private let block: SharedMemoryBlock
 
         fileprivate init(_ count: Int, of block: SharedMemoryBlock, id: UInt64, at slot: Int, in pool: BufferPool) {
-            (self.pool, self.id, self.slot, self.block) = (pool, id, slot, block)
+            self.pool = pool
+            self.id = id
+            self.slot = slot
+            self.block = block
             super.init(block.bytesToWrite(0..<count + 2 * Envelope.margin))
         }
 
@@ -77,7 +80,8 @@ final class BufferPool: Sendable {
     private let state: Mutex<State>
 
     init(limit: Int, _ layout: BulkLayout) {
-        (self.limit, self.layout) = (limit, layout)
+        self.limit = limit
+        self.layout = layout
         state = Mutex(State(buffers: Array(repeating: nil, count: layout.buffers)))
     }
 
@@ -224,13 +228,15 @@ final class BufferPool: Sendable {
                 state.buffers[slot]?.isGivenUp = true
                 if state.buffers[slot]?.returnedAt != nil { retire(slot, &state) }
             }
-            (state.view, state.mirrors) = (nil, [:])
+            state.view = nil
+            state.mirrors = [:]
         }
     }
 
     func enter(_ view: View, _ mirrors: [Peer: Mirror]) {
         state.withLock { state in
-            (state.view, state.mirrors) = (view, mirrors)
+            state.view = view
+            state.mirrors = mirrors
             let members = Set(view.members.map(\.incarnation))
             for slot in state.buffers.indices {
                 guard let holders = state.buffers[slot]?.holders else { continue }
@@ -242,7 +248,9 @@ final class BufferPool: Sendable {
     /// Frees all buffers that are not lent, and the others when they return.
     func close() {
         state.withLock { state in
-            (state.view, state.mirrors, state.mesh) = (nil, [:], nil)
+            state.view = nil
+            state.mirrors = [:]
+            state.mesh = nil
             for slot in state.buffers.indices {
                 state.buffers[slot]?.isGivenUp = true
                 if state.buffers[slot]?.returnedAt != nil { retire(slot, &state) }

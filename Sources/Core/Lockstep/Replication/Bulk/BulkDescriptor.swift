@@ -11,7 +11,11 @@ struct BulkDescriptor {
     let buffer: UInt64
     let range: Range<Int>
 
-    init(id: UInt64, buffer: UInt64, range: Range<Int>) { (self.id, self.buffer, self.range) = (id, buffer, range) }
+    init(id: UInt64, buffer: UInt64, range: Range<Int>) {
+        self.id = id
+        self.buffer = buffer
+        self.range = range
+    }
 
     /// Reads a descriptor; nil for any other message.
     init?(_ payload: UnsafeRawBufferPointer) {
@@ -21,7 +25,8 @@ struct BulkDescriptor {
         func word(_ index: Int) -> UInt64 {
             UInt64(littleEndian: payload.loadUnaligned(fromByteOffset: CallHeader.size + 8 * index, as: UInt64.self))
         }
-        let (start, end) = (Int(clamping: word(2)), Int(clamping: word(3)))
+        let start = Int(clamping: word(2))
+        let end = Int(clamping: word(3))
         self.init(id: word(0), buffer: word(1), range: min(start, end)..<end)
     }
 

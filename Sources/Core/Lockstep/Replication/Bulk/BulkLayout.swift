@@ -15,9 +15,11 @@ package struct BulkLayout: Sendable {
 
     package init(start: Int, peers: Int = Peer.countMax, buffers: Int = 64, blockBytes: Int = 1 << 16, window: Int = 8)
     {
-        (self.start, self.peers, self.buffers, self.blockBytes, self.window) = (
-            start, peers, buffers, blockBytes, window
-        )
+        self.start = start
+        self.peers = peers
+        self.buffers = buffers
+        self.blockBytes = blockBytes
+        self.window = window
     }
 
     private static let linkSize = 32

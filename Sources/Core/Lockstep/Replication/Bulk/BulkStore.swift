@@ -62,7 +62,9 @@ package final class BulkStore: Sendable {
 
     /// - Parameter layout: Its words must be allocated in the region.
     package init(_ region: SharedMemoryRegion, _ layout: BulkLayout, poolBytes: Int) {
-        (self.region, self.layout, pool) = (region, layout, BufferPool(limit: poolBytes, layout))
+        self.region = region
+        pool = BufferPool(limit: poolBytes, layout)
+        self.layout = layout
     }
 
     package func begin(over mesh: any MeshPort) {
@@ -93,10 +95,13 @@ package final class BulkStore: Sendable {
         _ message: Staged, to replicas: [View.Member], in view: UInt64, by deadline: Int64,
         order: nonisolated(nonsending) (BulkDescriptor) async throws -> Value?
     ) async throws -> (value: Value?, outcome: Outcome) {
-        let (id, mapped, received) = (randomNumber() | 1, PendingReply(onCancel: .ends), PendingReply(onCancel: .ends))
+        let id = randomNumber() | 1
+        let mapped = PendingReply(onCancel: .ends)
+        let received = PendingReply(onCancel: .ends)
         let present = state.withLock { state -> (near: PeerSet, relaying: Relaying?)? in
             guard let present = state.present, present.view == view else { return nil }
-            (state.messages[id], state.waiting[id]) = ((message.bytes, view), [mapped, received])
+            state.messages[id] = (message.bytes, view)
+            state.waiting[id] = [mapped, received]
             return (present.near, state.relaying)
         }
         guard let (near, relaying) = present else { return (nil, .viewEnded) }
@@ -115,7 +120,8 @@ package final class BulkStore: Sendable {
         if flaw == .reuseEarly { pool.withdraw(message.loan) }
         if far.isEmpty || flaw == .orderEarly { received.succeed(Outcome.everywhere) }
         if !far.isEmpty {
-            let (bytes, transfers) = (message.bytes, Self.transfers(of: message, to: far))
+            let bytes = message.bytes
+            let transfers = Self.transfers(of: message, to: far)
             relaying?(view) { $0.send(bytes, as: id, transfers, reply: received) }
         }
         var outcome = try await Self.outcome(of: mapped, by: min(deadline, Self.offerTimeout.deadline)) ?? .refused
@@ -219,7 +225,10 @@ package final class BulkStore: Sendable {
         let others = view.members.map(\.peer).filter { $0 != view.me.peer }
         let near = others.filter(fabric.sharesMemory)
         pool.enter(view, Dictionary(uniqueKeysWithValues: near.map { ($0, fabric.mirror(of: $0)) }))
-        state.withLock { ($0.present, $0.relaying) = ((view.number, PeerSet(near)), relaying) }
+        state.withLock {
+            $0.present = (view.number, PeerSet(near))
+            $0.relaying = relaying
+        }
         // A receiver also forwards blocks to the members of its own host.
         return near.count < others.count ? BlockRelay(self, in: view, with: others, on: fabric) : nil
     }

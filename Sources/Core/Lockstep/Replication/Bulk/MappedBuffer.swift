@@ -19,7 +19,10 @@ final class MappedBuffer: Sendable {
         let buffer: MappedBuffer
         let message: UInt64
 
-        init(_ buffer: MappedBuffer, _ message: UInt64) { (self.buffer, self.message) = (buffer, message) }
+        init(_ buffer: MappedBuffer, _ message: UInt64) {
+            self.buffer = buffer
+            self.message = message
+        }
 
         deinit {
             // The word of a retired buffer may belong to another one.
@@ -31,7 +34,11 @@ final class MappedBuffer: Sendable {
         _ block: SharedMemoryBlock, of owner: UInt64, in view: UInt64, releasingAt word: Int,
         of region: SharedMemoryRegion
     ) {
-        (self.block, self.owner, self.view, self.word, self.region) = (block, owner, view, word, region)
+        self.block = block
+        self.owner = owner
+        self.view = view
+        self.word = word
+        self.region = region
     }
 
     /// Returns the bytes of a message; nil if they are not within the buffer.

@@ -38,7 +38,8 @@ extension CallChannel {
 
     /// The next replica in rank order, wrapping around; nil if there is no other replica.
     var next: View.Member? {
-        let (members, me) = (members, registry.view.me)
+        let members = members
+        let me = registry.view.me
         guard members.count > 1, let place = members.firstIndex(where: { $0.incarnation == me.incarnation }) else {
             return nil
         }

@@ -38,12 +38,14 @@ package final class CallChannel: Sendable {
         self.group = group
         self.shard = shard
         self.partition = partition
-        (self.ringSize, self.options) = (ringSize, options)
+        self.ringSize = ringSize
+        self.options = options
         self.schema = schema
         self.actorType = actorType
         self.placement = placement
         self.registry = registry
-        (clock, valueLimit) = (registry.pollers.clock, registry.parts.limit)
+        clock = registry.pollers.clock
+        valueLimit = registry.parts.limit
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
         methods = schema.methodsByNumber
@@ -245,9 +247,8 @@ package final class CallChannel: Sendable {
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
             do {
-                let (record, deadline) = (
-                    SessionRecord.withdraw(session, sequence: sequence), deadline(within: timeout)
-                )
+                let record = SessionRecord.withdraw(session, sequence: sequence)
+                let deadline = deadline(within: timeout)
                 let answer: ClientAnswer =
                     detour.isInUse
                     ? try await detour.order(record, by: deadline)
@@ -268,7 +269,11 @@ package final class CallChannel: Sendable {
         delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
     ) async throws {
         try await clock.waitUntilCompared(deadline: deadline)
-        let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
+        let group = group
+        let shard = shard
+        let queue = queue
+        let placement = placement
+        let positionMax = options.positionMax
         let screen = ArgumentScreen(group, schema, on: queue.poller)
         queue.poller.run { [repairPause = options.repairPause] loop in
             let engine = ShardEngine(

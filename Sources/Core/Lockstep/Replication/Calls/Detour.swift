@@ -45,9 +45,12 @@ final class Detour: Sendable {
 
     init(_ queue: SendQueue, of type: String?, _ options: GroupOptions, keepsSession: Bool, in registry: GroupRegistry)
     {
-        (self.queue, self.type, self.registry) = (queue, type, registry)
+        self.queue = queue
+        self.type = type
+        self.registry = registry
         // A canary that is lost costs all calls of a batch.
-        (sendsBatches, self.keepsSession) = (!options.usesCanary, keepsSession)
+        sendsBatches = !options.usesCanary
+        self.keepsSession = keepsSession
         guard type != nil, !options.needsReplica else { return }
         queue.state.withLock { $0.askElsewhere = { [weak self] in self?.ask($0) } }
     }
@@ -97,7 +100,8 @@ final class Detour: Sendable {
 
     private func expire() {
         let (late, round) = state.withLock { state in
-            let (present, open) = (now(), (state.sent + state.waiting).map(\.reply).filter { !$0.isAnswered })
+            let present = now()
+            let open = (state.sent + state.waiting).map(\.reply).filter { !$0.isAnswered }
             let late =
                 state.waiting.filter { $0.reply.deadline <= present }.map { ($0.reply, Self.unsent) }
                 + state.sent.filter { $0.reply.deadline <= present }.map { ($0.reply, LockstepError.undelivered) }
@@ -209,7 +213,10 @@ final class Detour: Sendable {
         let nonce = randomNumber()
         let answer = try await order(.open(nonce: nonce, timeout: Self.sessionTimeout.nanoseconds), by: deadline)
         let session = SessionKey(opened: answer.version, nonce: nonce)
-        state.withLock { ($0.session, $0.nextSequence) = (session, 0) }
+        state.withLock {
+            $0.session = session
+            $0.nextSequence = 0
+        }
         guard keepsSession else { return session }
         Task { [weak self] in
             // After an error the session expires. The next update learns that before it runs, and opens a new session.
@@ -264,7 +271,10 @@ final class Detour: Sendable {
             } catch let error as LockstepError where error.isUnavailable || error.isMemberOut {
                 guard error.code != final else { throw error }
                 if let failure = queue.state.withLock({ $0.failure }) { throw failure }
-                state.withLock { ($0.member, $0.turn) = (nil, $0.turn + 1) }
+                state.withLock {
+                    $0.turn = $0.turn + 1
+                    $0.member = nil
+                }
                 // A member that has lost its replica is followed by another at once.
                 let pause = Duration.microseconds(failures == 0 ? 0 : 250 << min(failures, 8))
                 guard pause.deadline < deadline else { throw error }

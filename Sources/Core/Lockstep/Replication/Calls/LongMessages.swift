@@ -50,7 +50,10 @@ final class LongMessages: Sendable {
                     bytes: Array(bytes[peer.sent...].prefix(Self.partBytes)))
                 mesh.send(Self.partKind, WireWriter.bytes(ofPlain: part), with: nil, to: node)
                 (peer.sent, peer.unconfirmed) = (peer.sent + part.bytes.count, peer.unconfirmed + 1)
-                if peer.sent == bytes.count { (_, peer.sent) = (peer.outgoing.removeFirst(), 0) }
+                if peer.sent == bytes.count {
+                    _ = peer.outgoing.removeFirst()
+                    peer.sent = 0
+                }
             }
             peers[node] = peer
         }

@@ -52,7 +52,10 @@ package final class MemberCalls: Sendable {
         let group: GroupID
         let member: UInt64
 
-        init(_ call: OutgoingCall) { (group, member) = (call.group, call.member.incarnation) }
+        init(_ call: OutgoingCall) {
+            group = call.group
+            member = call.member.incarnation
+        }
     }
 
     fileprivate struct Traffic {
@@ -76,14 +79,22 @@ package final class MemberCalls: Sendable {
 
         /// Makes a call that runs on the member's replica alone.
         init(member: View.Member, bytes: MemberCallBytes, isQuery: Bool, deadline: Int64) {
-            (self.member, content, group, question) = (member, .call(bytes), bytes.group, bytes.question)
-            (self.isQuery, self.deadline) = (isQuery, deadline)
+            self.member = member
+            content = .call(bytes)
+            group = bytes.group
+            question = bytes.question
+            self.isQuery = isQuery
+            self.deadline = deadline
         }
 
         /// Makes a call that hands a call between groups to another member.
         init(_ call: RelayedCall, to member: View.Member, deadline: Int64) {
-            (self.member, content, group, question) = (member, .relayed(call), call.target, call.question)
-            (isQuery, self.deadline) = (false, deadline)
+            self.member = member
+            content = .relayed(call)
+            group = call.target
+            question = call.question
+            isQuery = false
+            self.deadline = deadline
         }
     }
 
@@ -210,7 +221,11 @@ package final class MemberCalls: Sendable {
 
     /// Sets the limit of the results that this node sends, and the function that takes the calls which other members relay through it.
     func serve(resultsWithin limit: ValueLimit, clock: HybridClock, relay: @escaping Relay) {
-        state.withLock { ($0.valueLimit, $0.clock, $0.relay) = (limit, clock, relay) }
+        state.withLock {
+            $0.valueLimit = limit
+            $0.clock = clock
+            $0.relay = relay
+        }
     }
 
     /// Returns the function that sends the reply to a node's question.

@@ -79,7 +79,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     init(shardID: Int, _ registration: Registration) {
         self.shardID = shardID
-        (partition, plan, keepsState) = (registration.partition, registration.plan, registration.hasState)
+        partition = registration.partition
+        plan = registration.plan
+        keepsState = registration.hasState
         isMovable = registration.isMovable && registration.plan.replicaCount != nil
         rings = registration.hasState ? nil : RingPlaces()
         durable = registration.directory.map { _ in DurableEntry() }
@@ -239,7 +241,8 @@ struct CatalogueEntry: Codable, Sendable {
         recoveryTime = nil
         durable?.keep(only: view)
         if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
-            (stage, suspension) = (.waiting, nil)
+            stage = .waiting
+            suspension = nil
             poll.cancel()
             for node in hosts.keys { hosts[node]?.status = .spare }
             durable?.recover(after: term, at: view.change?.time)
@@ -259,7 +262,9 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     private mutating func proposeHolders(in view: View) {
-        let (next, replicas, isRestoring) = (nextHolders(in: view), ableReplicas(in: view), isRestoring)
+        let next = nextHolders(in: view)
+        let replicas = ableReplicas(in: view)
+        let isRestoring = isRestoring
         durable?.enter(with: next, among: replicas, isRestoring: isRestoring, at: level)
     }
 
@@ -311,7 +316,9 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     private mutating func activate(_ replicas: Set<UInt64>, in view: View) {
-        (stage, suspension, move) = (.active, nil, nil)
+        stage = .active
+        suspension = nil
+        move = nil
         history = durable == nil ? makeHistory(in: view) : nil
         for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()

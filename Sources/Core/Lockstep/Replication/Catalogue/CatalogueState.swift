@@ -36,7 +36,8 @@ package struct CatalogueState: Codable, Sendable {
     /// already, the member may get a replica from the next view on.
     mutating func host(_ registration: Registration, on node: View.Member, in view: View) -> Registration.Outcome {
         guard !deletions.delays(registration) else { return .deleted }
-        let (isNew, isPlaced) = (groups[registration.group] == nil, !registration.plan.isEveryone)
+        let isNew = groups[registration.group] == nil
+        let isPlaced = !registration.plan.isEveryone
         if isNew, groups.count >= Self.groupsMax || isPlaced && placedCount >= Self.placedMax { return .tooMany }
         defer { if isNew, isPlaced, groups[registration.group] != nil { placedCount += 1 } }
         var entry = groups[registration.group] ?? makeEntry(registration)
@@ -223,7 +224,8 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     private func plannedMoves(in view: View) -> [Rebalancing.Move] {
-        var (planned, incoming) = (loads, ReplicaLoads())
+        var planned = loads
+        var incoming = ReplicaLoads()
         for entry in groups.values {
             guard let move = entry.move else { continue }
             planned.add([move.from], count: -1)

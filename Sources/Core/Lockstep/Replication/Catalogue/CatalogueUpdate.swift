@@ -86,13 +86,17 @@ struct Registration: Codable, Sendable {
         repairs: Bool = true, time: Timestamp? = nil, directory: DataDirectory? = nil
     ) {
         self.directory = directory
-        (self.partition, self.usesCanary, self.runsInline, self.time) = (partition, usesCanary, runsInline, time)
+        self.partition = partition
+        self.usesCanary = usesCanary
+        self.runsInline = runsInline
+        self.time = time
         self.group = group.name
         self.build = build
         self.repairs = repairs
         self.schema = schema
         self.plan = plan
-        (self.hasState, self.isMovable) = (hasState, isMovable)
+        self.hasState = hasState
+        self.isMovable = isMovable
         self.place = place
     }
 

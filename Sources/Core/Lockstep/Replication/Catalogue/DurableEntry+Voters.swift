@@ -59,7 +59,8 @@ extension DurableEntry {
 
     /// Sorts voters by their claim to stay: first the replicas, then the last holders, and then by name.
     private func sortedByPresence(_ voters: [UInt64: String], among replicas: [View.Member]) -> [(UInt64, String)] {
-        let (present, last) = (names(of: replicas), vote.sets.last?.holders ?? [:])
+        let present = names(of: replicas)
+        let last = vote.sets.last?.holders ?? [:]
         func rank(_ voter: (key: UInt64, value: String)) -> (Int, String, UInt64) {
             (present[voter.key] != nil ? 0 : last[voter.key] != nil ? 1 : 2, voter.value, voter.key)
         }

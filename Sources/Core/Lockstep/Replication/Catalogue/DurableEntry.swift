@@ -38,7 +38,9 @@ struct LogOffer: Codable, Sendable {
 extension DataDirectory {
     init(_ log: GroupLog, shrinks: Bool) {
         let history = log.reader.history
-        let (vote, configuration, rules) = (history.stored.vote, log.node.configuration, log.node.rules)
+        let vote = history.stored.vote
+        let configuration = log.node.configuration
+        let rules = log.node.rules
         self.init(
             identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
             term: max(vote.term, history.end.term),
@@ -155,7 +157,8 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     private mutating func count(_ all: [View.Member]) {
-        (directoryCount, witnessCount) = (all.count(where: \.role.hosts), all.count { !$0.role.hosts })
+        directoryCount = all.count(where: \.role.hosts)
+        witnessCount = all.count { !$0.role.hosts }
     }
 
     /// The number of nodes with which the hosts expect their cluster to begin.
@@ -183,7 +186,8 @@ package struct DurableEntry: Codable, Sendable {
         else { return nil }
         var next = DurableEntry()
         let former = Set(hosts.values.map(\.incarnation))
-        (next.outvoted, next.excused) = (former, former.union(excused))
+        next.outvoted = former
+        next.excused = former.union(excused)
         return next
     }
 
@@ -219,10 +223,16 @@ package struct DurableEntry: Codable, Sendable {
         case .acceptLoss:
             acceptsLoss = stage != .established
             // The missing holders may have gone on, so a new history begins. That takes another view.
-            if stage == .catchingUp || stage == .voting { (stage, needsNewHistory) = (.catchingUp, true) }
+            if stage == .catchingUp || stage == .voting {
+                stage = .catchingUp
+                needsNewHistory = true
+            }
         }
         guard stage == .voting, let last = vote.sets.last, awaitedVoters.isEmpty, lackingFirstVotes == 0 else { return }
-        (stage, vote.sets, acceptsLoss, firstVotes) = (.established, [last], false, 0)
+        stage = .established
+        vote.sets = [last]
+        acceptsLoss = false
+        firstVotes = 0
         retired.formIntersection(last.voters.values)
     }
 
@@ -230,7 +240,8 @@ package struct DurableEntry: Codable, Sendable {
 
     /// Asks all hosts for their logs, in a term above another.
     mutating func recover(after term: UInt64, at time: Timestamp?) {
-        (stage, offers) = (.recovering, [:])
+        stage = .recovering
+        offers = [:]
         vote.term = max(term + 1, UInt64(clamping: time?.nanoseconds ?? 0))
     }
 
@@ -268,7 +279,8 @@ package struct DurableEntry: Codable, Sendable {
             let holders = hasHolder ? [] : Set(offers.values.flatMap { $0.betterBackups ?? [] }).sorted()
             return holders.isEmpty ? Self.describe(lacking: majorityOfDirectories - directoryCount) : holders
         }
-        let (present, intact) = (Set(offers.keys), Set(offers.filter { !$1.isDamaged }.keys))
+        let present = Set(offers.keys)
+        let intact = Set(offers.filter { !$1.isDamaged }.keys)
         let awaited = offered.sets.flatMap { set in
             // Damage to the last batch of a log looks like a torn write. So one log is trusted only if no other can come, or
             // if the set is thin: then a later batch has marked each entry that has run.
@@ -291,7 +303,8 @@ package struct DurableEntry: Codable, Sendable {
     /// - Returns: The members with the best log, none if the group is new; and those that were holders.
     mutating func chooseLog() -> (best: Set<UInt64>, former: Set<UInt64>) {
         defer { offers = [:] }
-        (stage, vote) = (.catchingUp, offeredVote)
+        stage = .catchingUp
+        vote = offeredVote
         acceptsLoss = acceptsLoss || offers.values.contains(where: \.acceptsLoss)
         if vote.origin == 0 { vote.origin = vote.term }
         if vote.sets.isEmpty { firstVotes = majorityOfDirectories }
@@ -355,7 +368,9 @@ package struct DurableEntry: Codable, Sendable {
         // An earlier set counts by its holders and voters alone, so repeated failures do not lengthen the list.
         var seen: Set<[[UInt64: String]]> = []
         let earlier = vote.sets.filter { seen.insert([$0.holders, $0.voters]).inserted }
-        (stage, vote.sets, voted) = (.voting, earlier + [next], [])
+        stage = .voting
+        vote.sets = earlier + [next]
+        voted = []
     }
 
     /// The directories whose votes may establish the last holder set. It needs all its own holders, and so many voters of each

@@ -31,7 +31,8 @@ struct RingPlaces: Codable, Sendable {
         let next = (0..<Self.count).first { place in
             place != present && (place >= Self.inPlaceCount || readers[place].isEmpty)
         }
-        (previous, present) = (present, next ?? Self.inPlaceCount)
+        previous = present
+        present = next ?? Self.inPlaceCount
     }
 
     /// Records that a former member has ended, and reads nothing more.

@@ -54,7 +54,12 @@ struct Backlog {
     /// returns false: the replica then begins with this view.
     mutating func begin(_ view: View, _ part: GroupPart) -> Bool {
         if isDiscarding { return true }
-        if hasState { entries.append(.view(view, part)) } else { (entries, bytes) = ([], 0) }
+        if hasState {
+            entries.append(.view(view, part))
+        } else {
+            entries = []
+            bytes = 0
+        }
         return hasState
     }
 
@@ -74,7 +79,12 @@ struct Backlog {
         var last: (View, GroupPart)?
         var kept: Deque<Entry> = []
         for entry in entries {
-            if case .view(let view, let part) = entry { (last, kept) = ((view, part), []) } else { kept.append(entry) }
+            if case .view(let view, let part) = entry {
+                last = (view, part)
+                kept = []
+            } else {
+                kept.append(entry)
+            }
         }
         entries = kept
         bytes = kept.reduce(0) { if case .message(let message) = $1 { $0 + Self.size(of: message) } else { $0 } }
@@ -86,7 +96,8 @@ struct Backlog {
     /// Keeps nothing from here on.
     mutating func discard() {
         isDiscarding = true
-        (entries, bytes) = ([], 0)
+        entries = []
+        bytes = 0
     }
 
     /// Executes the stored messages, after the state is restored.
@@ -113,7 +124,9 @@ struct KeptMessage: Sendable {
     private var bulk: SharedBytes?
 
     init(sender: Int, position: UInt64, payload: [UInt8]) {
-        (self.sender, self.position, self.payload) = (sender, position, payload)
+        self.sender = sender
+        self.position = position
+        self.payload = payload
     }
 
     init(_ message: OrderedMulticast.Message) {

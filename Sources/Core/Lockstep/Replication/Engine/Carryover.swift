@@ -48,7 +48,8 @@ struct Carryover {
 
     /// Replaces the bytes of the messages that meet a condition.
     mutating func replace(with other: [UInt8], where condition: (UnsafeRawBufferPointer) -> Bool) {
-        var (replaced, rest) = (Carryover(), bytes[start...])
+        var replaced = Carryover()
+        var rest = bytes[start...]
         for message in messages {
             guard message.part == nil else {
                 replaced.messages.append(message)

@@ -7,9 +7,15 @@ package struct CatalogueCopy: Sendable {
     /// False until this node has the catalogue, which a late joiner receives from another member.
     package let isWhole: Bool
 
-    init() { (state, isWhole) = (CatalogueState(), false) }
+    init() {
+        state = CatalogueState()
+        isWhole = false
+    }
 
-    init(_ catalogue: Catalogue) { (state, isWhole) = (catalogue.state, catalogue.isWhole) }
+    init(_ catalogue: Catalogue) {
+        state = catalogue.state
+        isWhole = catalogue.isWhole
+    }
 }
 
 /// The groups of a cluster, as a group itself: the first of every view, at a place that all members know.
@@ -85,7 +91,8 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     private func take(_ state: CatalogueState, with snapshot: ReplicaSnapshot) {
-        (self.state, changedGroups) = (state, nil)
+        self.state = state
+        changedGroups = nil
         updates = snapshot.updates
     }
 

@@ -152,7 +152,8 @@ final class ChangeFeed: Sendable {
         let (waiting, position) = state.withLock { state in
             let position = Position.count(state.shownEver)
             let clients = state.hiddenClients
-            (state.hidden, state.hiddenClients) = (0, [])
+            state.hidden = 0
+            state.hiddenClients = []
             return (state.takeWaiting(for: clients), position)
         }
         for reader in waiting { reader.succeed(position) }
@@ -181,7 +182,8 @@ final class ChangeFeed: Sendable {
             // The gap counts as one change, so that readers notice.
             state.dropped = state.publishedEver + 1
             state.kept.removeAll()
-            (state.bytes, state.hidden) = (0, 0)
+            state.bytes = 0
+            state.hidden = 0
             state.lostVersion = version
             return state.takeWaiting(for: nil)
         }
@@ -271,7 +273,8 @@ extension ChangeFeed.State {
         case .version(let version):
             guard version >= lostVersion else { return nil }
             // The versions are in order.
-            var (low, high) = (0, kept.count)
+            var low = 0
+            var high = kept.count
             while low < high {
                 let middle = (low + high) / 2
                 if kept[middle].version > version { high = middle } else { low = middle + 1 }

@@ -133,7 +133,10 @@ final class DedicatedThread: SerialExecutor {
                 state.backlog += message.size
             }
             state.work.append(work)
-            defer { (state.isAsleep, state.hasRunner) = (false, true) }
+            defer {
+                state.isAsleep = false
+                state.hasRunner = true
+            }
             return (state.isAsleep, !state.hasRunner)
         }
         if mustWake { sleeper.wake() }

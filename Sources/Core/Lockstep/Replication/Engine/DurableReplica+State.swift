@@ -36,7 +36,8 @@ extension DurableReplica {
                 try loader.session.wait { $0.isDamaged = false }
                 let reader = log.sharingReader
                 try loader.onPoller { replica, done in
-                    (replica.open, replica.ordered) = (LogRecord(after: reader.history.end), snapshot.executed)
+                    replica.open = LogRecord(after: reader.history.end)
+                    replica.ordered = snapshot.executed
                     done(nil)
                 }
                 try loader.load(reader, skipping: reader.history.stored.skipped, executed: snapshot.executed)
@@ -188,7 +189,9 @@ private struct Loader: Sendable {
 
     /// Restores the last snapshot, and runs the entries after it.
     func load(_ reader: HistoryReader, skipping skipped: Set<LogEntryID>, executed: [UInt64]) throws {
-        let (log, end, began) = (session.log, reader.history.end, now())
+        let log = session.log
+        let end = reader.history.end
+        let began = now()
         guard let snapshot = reader.history.snapshots.last else {
             throw LogError.damaged(
                 log.node.store.disk.path, "no snapshot of \"\(log.group)\" can be read. Restore a backup")
@@ -217,7 +220,8 @@ private struct Loader: Sendable {
         let verdict = reader.history.stored.snapshotVerdict
         try onPoller { replica, done in
             replica.snapshotVerdict = verdict
-            (replica.stage, replica.applied) = (.loaded(executed: executed), end)
+            replica.applied = end
+            replica.stage = .loaded(executed: executed)
             session.wake()
             done(nil)
         }

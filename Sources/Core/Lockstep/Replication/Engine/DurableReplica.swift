@@ -83,7 +83,9 @@ final class DurableReplica: Replica {
     }
 
     init(_ runner: any RunnerHost, _ log: GroupLog, _ queue: SendQueue) {
-        (self.runner, self.log, self.queue) = (runner, log, queue)
+        self.runner = runner
+        self.log = log
+        self.queue = queue
         voter = DurableVoter(log, on: queue.poller, clock: queue.clock)
     }
 
@@ -138,7 +140,8 @@ final class DurableReplica: Replica {
         guard let holders else { return (hasTaken, hasPersisted) }
         let written = core.persisted(by: holders).lowerBound
         session.noteWritten(written, isAwaited: awaitsMarks)
-        var (safe, hasMarked) = (written, false)
+        var safe = written
+        var hasMarked = false
         if awaitsMarks {
             // A recovery may read just one of these logs, in which a flaw in the last batch looks like a torn write.
             let own = session.marked
@@ -300,7 +303,8 @@ final class DurableReplica: Replica {
     func begin(_ view: View, _ part: GroupPart) {
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
-        (takesAll, ordered) = (false, part.members.map { _ in 0 })
+        takesAll = false
+        ordered = part.members.map { _ in 0 }
         open = LogRecord(after: open.end, term: part.term)
         let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
         let logged = LoggedView(view, part.members, level: part.level, term: part.term, history: part.history)
@@ -360,7 +364,10 @@ final class DurableReplica: Replica {
         for reply in exchange(&snapshotRequests, with: []) + (snapshotInProgress.take() ?? []) {
             reply.fail(LockstepError.unanswered)
         }
-        (stage, steps, committed, catchUpEnd) = (.loading, [], 0, nil)
+        stage = .loading
+        steps = []
+        committed = 0
+        catchUpEnd = nil
     }
 
     func stopEffects() {

@@ -6,7 +6,10 @@ struct LatencySampler {
     private var lastStart: Int64 = 0
 
     /// Measures the next update, so that the skips of a burst do not hide the rare updates after it.
-    mutating func resume(into histogram: DurationHistogram) { (self.histogram, skips) = (histogram, 0) }
+    mutating func resume(into histogram: DurationHistogram) {
+        self.histogram = histogram
+        skips = 0
+    }
 
     @inline(__always)
     mutating func offer(_ reply: PendingReply) {
@@ -18,7 +21,8 @@ struct LatencySampler {
     private mutating func measure(_ reply: PendingReply) {
         let start = now()
         // A prime, so that the samples do not follow the size of a caller's batches.
-        (skips, lastStart) = (start - lastStart < 1_000_000 ? 251 - 1 : 0, start)
+        skips = start - lastStart < 1_000_000 ? 251 - 1 : 0
+        lastStart = start
         reply.timing = histogram.map { ($0, start) }
     }
 }

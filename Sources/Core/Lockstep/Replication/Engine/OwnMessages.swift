@@ -20,7 +20,10 @@ struct OwnMessages {
     var held = HeldAnswers()
 
     init(member: Int, callers: WaitingCallers, isCanary: Bool, runningMark: RunningMark?) {
-        (self.member, self.callers, self.isCanary, self.runningMark) = (member, callers, isCanary, runningMark)
+        self.member = member
+        self.callers = callers
+        self.isCanary = isCanary
+        self.runningMark = runningMark
     }
 
     /// The calls that wait for the next message of a member; nil if another node sends it, or no call waits.

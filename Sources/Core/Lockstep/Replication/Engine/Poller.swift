@@ -58,7 +58,10 @@ package final class Poller: SerialExecutor {
         lags: LagBoard = LagBoard()
     ) {
         self.lags = lags
-        (self.index, self.home, self.waker, self.lease) = (index, home, waker, lease)
+        self.index = index
+        self.home = home
+        self.waker = waker
+        self.lease = lease
     }
 
     // MARK: - From any thread

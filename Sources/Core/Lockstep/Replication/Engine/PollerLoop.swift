@@ -96,7 +96,8 @@ package final class PollerLoop {
         self.catalogueQueue = catalogueQueue
         self.others = others
         self.membership = membership
-        (self.rules, self.bulk) = (rules, bulk)
+        self.rules = rules
+        self.bulk = bulk
         deferredView = DeferredView(patience, on: poller)
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))

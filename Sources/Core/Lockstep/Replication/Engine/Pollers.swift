@@ -34,7 +34,8 @@ package final class Pollers: Sendable {
         patience: ViewPatience = ViewPatience(), lagLimits: LagLimits = LagLimits()
     ) {
         self.patience = patience
-        (self.log, self.bulk) = (log, bulk)
+        self.log = log
+        self.bulk = bulk
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
         let lags = LagBoard(lagLimits, log: log)
@@ -57,12 +58,20 @@ package final class Pollers: Sendable {
     /// Assigns a poller to a group that this node hosts.
     func place(_ group: GroupID, shard: Int, on partition: Int) -> Poller {
         let poller = all[partition % all.count]
-        placed.withLock { ($0.groups[group], $0.shards[shard]) = (poller, poller) }
+        placed.withLock {
+            $0.groups[group] = poller
+            $0.shards[shard] = poller
+        }
         return poller
     }
 
     /// Forgets the poller of a deleted group.
-    func forget(_ group: GroupID, shard: Int) { placed.withLock { ($0.groups[group], $0.shards[shard]) = (nil, nil) } }
+    func forget(_ group: GroupID, shard: Int) {
+        placed.withLock {
+            $0.groups[group] = nil
+            $0.shards[shard] = nil
+        }
+    }
 
     /// The poller of a group; the first if the node does not host it.
     func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }

@@ -23,7 +23,8 @@ extension SendQueue {
     /// Refuses all calls until this node has a replica again; it has none in the present view.
     func refuse(because error: LockstepError, replicas: [View.Member] = []) {
         let (queries, unsent, dropped) = state.withLock { state in
-            (state.refusal, state.replicas) = (error, replicas)
+            state.refusal = error
+            state.replicas = replicas
             let queries = Swift.exchange(&state.queries, with: []) + Swift.exchange(&state.unordered, with: [])
             return (queries, state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)
         }
@@ -58,11 +59,13 @@ extension SendQueue {
     /// - Parameter isCanary: True if this replica runs updates before the others.
     func enter(_ view: View, with replicas: [View.Member], isCanary: Bool) {
         state.withLock { state in
-            (state.refusal, state.isCanary) = (nil, isCanary)
+            state.refusal = nil
+            state.isCanary = isCanary
             if state.replicas.map(\.incarnation) != replicas.map(\.incarnation) {
                 state.unavailableMethods.refusedTimers = [:]
             }
-            (state.view, state.replicas) = (view.number, replicas)
+            state.view = view.number
+            state.replicas = replicas
         }
     }
 
@@ -156,7 +159,10 @@ extension SendQueue.State {
     /// Notes that a task has finished writing to space claimed in an earlier view.
     fileprivate mutating func endStale(_ space: RingSpace) {
         stale.end(space.count, in: space.view)
-        if let opened = unopened, !stale.isWritten(at: opened.range) { (ring, unopened) = (opened, nil) }
+        if let opened = unopened, !stale.isWritten(at: opened.range) {
+            ring = opened
+            unopened = nil
+        }
     }
 }
 

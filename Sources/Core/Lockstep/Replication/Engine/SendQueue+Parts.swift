@@ -8,7 +8,8 @@ extension SendQueue {
         try message.withBytes(unavailableMethods.check)
         try await budget.take(size, by: caller.deadline)
         defer { budget.giveBack(size) }
-        let (id, step) = (randomNumber(), payloadMax - MessagePart.overhead)
+        let id = randomNumber()
+        let step = payloadMax - MessagePart.overhead
         let header = message.withBytes(CallHeader.init) ?? CallHeader(.call)
         func part(at offset: Int) -> CallArguments {
             message.withBytes { MessagePart(id: id, of: $0, offset..<min(offset + step, size)).message(of: header) }

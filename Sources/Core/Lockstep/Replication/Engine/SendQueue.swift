@@ -99,7 +99,11 @@ package final class SendQueue: Sendable {
 
         /// Takes the replies of the tasks that wait for room, and of the queries that the poller has not taken.
         mutating func takeUnsent() -> [PendingReply] {
-            defer { (waiting, queries, unordered) = ([], [], []) }
+            defer {
+                waiting = []
+                queries = []
+                unordered = []
+            }
             return waiting.map(\.reply) + (queries + unordered).map(\.reply)
         }
 
@@ -136,7 +140,10 @@ package final class SendQueue: Sendable {
         var extraParts: UInt64 = 0
 
         init(range: Range<Int>, in view: View) {
-            (self.range, self.view, rank, sender) = (range, view.number, view.rank, view.me.incarnation)
+            self.range = range
+            rank = view.rank
+            sender = view.me.incarnation
+            self.view = view.number
             claims = RingClaims(ringSize: range.count)
         }
 
@@ -182,7 +189,8 @@ package final class SendQueue: Sendable {
         catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil,
         parts: PartBudget? = nil, bulk: BulkStore? = nil
     ) {
-        (self.parts, self.bulk) = (parts, bulk)
+        self.parts = parts
+        self.bulk = bulk
         changes = ChangeFeed(kept: changesKept)
         self.catalogue = catalogue
         self.clock = clock
@@ -624,7 +632,11 @@ package final class SendQueue: Sendable {
     func close(because error: LockstepError) {
         let (unsent, untaken) = state.withLock { state in
             state.failure = state.failure ?? error
-            defer { (state.ring, state.unopened, state.carryover) = (nil, nil, Carryover()) }
+            defer {
+                state.ring = nil
+                state.unopened = nil
+                state.carryover = Carryover()
+            }
             return (state.takeUnsent(), state.untaken)
         }
         for reply in unsent { reply.fail(error) }

@@ -26,7 +26,8 @@ extension ShardEngine {
             )
         )
         queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)
-        (lags, hadReplica) = (LagWatch(), true)
+        lags = LagWatch()
+        hadReplica = true
         if backlog?.begin(view, part) == true { return }
         guard backlog == nil else { return replica.enter(view, part.members, at: part.level) }
         replica.begin(view, part)
@@ -36,7 +37,8 @@ extension ShardEngine {
     /// Begins to send, and to run effects.
     private mutating func begin() {
         guard let active, !active.value.isSuspended else { return }
-        let (view, part) = (active.value.view, active.value.part)
+        let view = active.value.view
+        let part = active.value.part
         let ring = part.layout.members[part.layout.me].ring
         if !replica.hasState, part.copiesMessages {
             do {
@@ -60,7 +62,8 @@ extension ShardEngine {
     /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused if the group has settled on
     /// `replicas`. If that is nil, this node may soon have a replica, and calls wait.
     mutating func becomeSpare(of replicas: [View.Member]?) {
-        (isRestored, backlog) = (false, nil)
+        isRestored = false
+        backlog = nil
         attempt += 1
         durable?.unload()
         replica.setRunsEffects(false)
@@ -224,7 +227,9 @@ extension ShardEngine.Active {
     fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ queue: SendQueue) throws(ProtocolError)
         -> Carryover
     {
-        var (dropped, callers, number) = (Carryover(), queue.takeUndelivered(), own.delivered)
+        var dropped = Carryover()
+        var callers = queue.takeUndelivered()
+        var number = own.delivered
         do {
             try core.takeDropped { message in
                 let waiting = callers.take(number)

@@ -373,7 +373,8 @@ extension ShardEngine.Active {
 
     @discardableResult
     mutating func push(to fabric: any Fabric) -> Bool {
-        let (others, partition) = (others, partition)
+        let others = others
+        let partition = partition
         let isNews: Bool
         // A switch, because `==` would need a lookup at run time.
         switch core.publish({ fabric.push($0, to: others, on: partition) }) {

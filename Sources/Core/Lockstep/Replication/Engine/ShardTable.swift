@@ -22,7 +22,8 @@ struct ShardTable {
 
     mutating func add(_ engine: ThreadBound<ShardEngine>, at shard: Int) {
         while engines.count <= shard { engines.append(nil) }
-        (engines[shard], shardOfGroup[engine.value.group]) = (engine, shard)
+        engines[shard] = engine
+        shardOfGroup[engine.value.group] = shard
         changed.grow(to: engines.count)
         turning.grow(to: engines.count)
         awaited.grow(to: engines.count)

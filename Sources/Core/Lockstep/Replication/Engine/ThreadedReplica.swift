@@ -10,7 +10,8 @@ final class ThreadedReplica: RunnerHost {
 
     /// Makes a replica on a dedicated thread that has started.
     init(_ thread: DedicatedThread, _ queue: SendQueue, _ make: @escaping @Sendable () -> any MessageRunner) {
-        (self.thread, self.queue) = (thread, queue)
+        self.thread = thread
+        self.queue = queue
         thread.host(make)
     }
 
@@ -21,7 +22,8 @@ final class ThreadedReplica: RunnerHost {
             while room > 0 {
                 guard let message = try core.next() else { return hasDelivered }
                 hasDelivered = true
-                let (kept, inFlight) = (try KeptMessage(message, of: queue), own.take(message))
+                let kept = try KeptMessage(message, of: queue)
+                let inFlight = own.take(message)
                 if own.isCanary { thread.command { $0?.holdResults() } }
                 room -= thread.put(DedicatedThread.Message(kept: kept, waiting: inFlight))
             }

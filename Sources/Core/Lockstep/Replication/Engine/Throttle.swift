@@ -28,7 +28,10 @@ final class Throttle: Sendable {
     /// - Parameter progress: A number that changes whenever a call leaves the outbox.
     func note(calls: Int, progress: UInt64) {
         let (passed, startsTicking) = state.withLock { state -> (PendingReply?, Bool) in
-            if progress != state.progress { (state.progress, state.idleTicks) = (progress, 0) }
+            if progress != state.progress {
+                state.progress = progress
+                state.idleTicks = 0
+            }
             if calls <= Self.callsMax / 2 { return (open(&state), false) }
             guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.patience else {
                 return (nil, false)

@@ -21,7 +21,9 @@ public struct LogReplay: Sendable, Hashable, Codable {
 
     /// Describes a replay of all that the directories keep.
     public init(of group: GroupID, in directories: [String], until: UInt64? = nil) {
-        (self.group, self.directories, self.until) = (group, directories, until)
+        self.group = group
+        self.directories = directories
+        self.until = until
     }
 
     /// The result of a replay.
@@ -49,7 +51,8 @@ public struct LogReplay: Sendable, Hashable, Codable {
 
         /// Such as `The replica of "b" differs in "stock" since version 7, a call of "ship(_:of:)".`
         public var description: String {
-            let (first, last) = (versions.lowerBound, versions.upperBound)
+            let first = versions.lowerBound
+            let last = versions.upperBound
             let names = properties.map { "\"\($0)\"" }.joined(separator: ", ")
             let since = first == last ? "version \(last)" : "one of the versions \(first) to \(last)"
             let call = method.map { ", a call of \"\($0)\"" } ?? ""

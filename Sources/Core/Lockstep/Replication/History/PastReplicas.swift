@@ -28,7 +28,10 @@ final class PastReplicas: Sendable {
         init() throws(LockstepError) { thread = try .startForReplay() }
     }
 
-    init(_ log: GroupLog, _ actor: ReplayedActor) { (self.log, self.actor) = (log, actor) }
+    init(_ log: GroupLog, _ actor: ReplayedActor) {
+        self.log = log
+        self.actor = actor
+    }
 
     var hasThread: Bool { state.withLock { $0.worker != nil } }
 
@@ -41,13 +44,16 @@ final class PastReplicas: Sendable {
         let worker = try state.withLock { state in
             let worker = try state.worker ?? Worker()
             if state.worker == nil { Task { try await endWhenIdle() } }
-            (state.worker, state.unanswered) = (worker, state.unanswered + 1)
+            state.unanswered = state.unanswered + 1
+            state.worker = worker
             return worker
         }
         worker.thread.command { [self] _ in
             do { try answer(query, at: point, on: worker) } catch { query.reply.fail(LockstepError(storage: error)) }
             state.withLock {
-                ($0.unanswered, $0.wasUsed, $0.replicas) = ($0.unanswered - 1, true, worker.replicas.count)
+                $0.unanswered = $0.unanswered - 1
+                $0.wasUsed = true
+                $0.replicas = worker.replicas.count
             }
         }
     }

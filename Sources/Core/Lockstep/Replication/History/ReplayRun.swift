@@ -22,7 +22,9 @@ final class ReplayRun {
                 "The replay has \(replay.directories.count) directories and \(replay.comparisonInterval) as `comparisonInterval`; both must be 1 or more."
             )
         }
-        (self.replay, self.actor, self.thread) = (replay, actor, thread)
+        self.replay = replay
+        self.actor = actor
+        self.thread = thread
         sources = try replay.directories.map { directory in
             let reader = try Self.open(directory, for: actor)
             let first = max(replay.from, reader.history.snapshots[0].position.version)
@@ -71,7 +73,8 @@ final class ReplayRun {
             try record.forEach { entry, end in
                 part.append(entry)
                 if entry.kind != .view { method = entry.calledMethod }
-                let (isDue, hasSnapshot) = (isComparisonDue(at: end.version), snapshots.contains(end.index))
+                let isDue = isComparisonDue(at: end.version)
+                let hasSnapshot = snapshots.contains(end.index)
                 guard isDue || hasSnapshot || end.index == record.end.index else { return }
                 try checkCancellation()
                 for source in sources { try source.replica.run(part) }
@@ -139,7 +142,8 @@ final class ReplayRun {
     private func compare(_ other: ReplayedReplica, of directory: String, isSnapshot: Bool, since first: UInt64)
         -> LogReplay.Difference?
     {
-        let (ours, theirs) = (sources[0].replica.hash().fields, other.hash().fields)
+        let ours = sources[0].replica.hash().fields
+        let theirs = other.hash().fields
         let differing = Set(ours.map(\.hash)).symmetricDifference(theirs.map(\.hash))
         guard !differing.isEmpty else { return nil }
         return LogReplay.Difference(

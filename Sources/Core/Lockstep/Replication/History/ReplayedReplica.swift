@@ -19,7 +19,9 @@ final class ReplayedReplica {
 
     /// Loads a snapshot.
     init(_ actor: ReplayedActor, from snapshot: Snapshot, in reader: HistoryReader, on thread: DedicatedThread) throws {
-        (group, methods, position) = (actor.group, Set(actor.schema.methods.flatMap(\.numbers)), snapshot.position)
+        group = actor.group
+        methods = Set(actor.schema.methods.flatMap(\.numbers))
+        position = snapshot.position
         runner = try actor.makeRunner(thread)
         let decode = try runner.beginReplay(from: LoggedState(snapshot, in: reader))
         let adopt = try decode()

@@ -37,7 +37,10 @@ public struct Delivery: Sendable {
 
     /// Creates a call whose result is encoded.
     init(encoding method: UInt32, _ arguments: UnsafeRawBufferPointer, _ pending: PendingReply? = nil) {
-        (self.method, reader, self.pending, isEncoded) = (method, WireReader(arguments), pending, true)
+        self.method = method
+        reader = WireReader(arguments)
+        self.pending = pending
+        isEncoded = true
     }
 
     /// A copy of the call, with all of its arguments.

@@ -4,7 +4,10 @@ package struct EncodedCall: Codable, Sendable, Hashable {
     package let method: UInt32
     package let arguments: [UInt8]
 
-    package init(method: UInt32, arguments: [UInt8]) { (self.method, self.arguments) = (method, arguments) }
+    package init(method: UInt32, arguments: [UInt8]) {
+        self.method = method
+        self.arguments = arguments
+    }
 
     /// Encodes a call.
     ///

@@ -136,7 +136,10 @@ package struct ThrownError: Codable, Sendable, Hashable {
         self.init(type: type, bytes: bytes)
     }
 
-    init(type: String, bytes: [UInt8]) { (self.type, self.bytes) = (type, bytes) }
+    init(type: String, bytes: [UInt8]) {
+        self.type = type
+        self.bytes = bytes
+    }
 
     /// Returns a `methodThrew` error that has this error: as its cause if the type is known here, and encoded otherwise.
     fileprivate func lockstepError(_ message: String) -> LockstepError {

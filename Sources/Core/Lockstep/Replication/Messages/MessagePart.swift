@@ -21,7 +21,9 @@ struct MessagePart {
     var isExtra = false
 
     init(id: UInt64, of message: UnsafeRawBufferPointer, _ range: Range<Int>) {
-        (self.id, offset, size) = (id, range.lowerBound, message.count)
+        self.id = id
+        offset = range.lowerBound
+        size = message.count
         bytes = UnsafeRawBufferPointer(rebasing: message[range])
     }
 

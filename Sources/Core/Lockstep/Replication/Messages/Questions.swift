@@ -28,7 +28,8 @@ final class Questions: Sendable {
         let reply: PendingReply
 
         init(members: [View.Member], reply: PendingReply) {
-            (self.members, self.reply) = (members, reply)
+            self.members = members
+            self.reply = reply
             answers = Array(repeating: nil, count: members.count)
         }
 
@@ -55,7 +56,8 @@ final class Questions: Sendable {
     /// Prepares for a view: questions asked since the previous view ended are sent to its members.
     func begin(_ members: [View.Member], silent: [Int]) {
         state.withLock { state in
-            (state.members, state.silent) = (members, silent)
+            state.members = members
+            state.silent = silent
             state.open = state.open.mapValues { state.question($0.reply) }
         }
     }

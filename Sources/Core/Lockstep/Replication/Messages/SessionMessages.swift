@@ -17,7 +17,9 @@ package struct ClientCallID: Sendable, Hashable, Codable {
 
     /// - Parameter previous: Another update that has to run before, if there is one.
     package init(session: SessionKey, sequence: UInt64, settled: UInt64, after previous: UInt64? = nil) {
-        (self.session, self.sequence, self.settled) = (session, sequence, settled)
+        self.session = session
+        self.sequence = sequence
+        self.settled = settled
         self.previous = previous ?? sequence
     }
 
@@ -28,7 +30,9 @@ package struct ClientCallID: Sendable, Hashable, Codable {
             UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self))
         }
         session = SessionKey(opened: words[0], nonce: words[1])
-        (sequence, settled, previous) = (words[2], words[3], words[4])
+        sequence = words[2]
+        settled = words[3]
+        previous = words[4]
         guard isPossible else { return nil }
     }
 

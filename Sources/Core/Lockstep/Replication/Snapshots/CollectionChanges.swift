@@ -12,7 +12,8 @@ struct CollectionChanges {
         guard let revision = revision as? Collection.Revision, let runs = collection.unchangedRuns(since: revision),
             runs.reduce(0, { $0 + $1.offsets.count }) > collection.count / 2
         else { return nil }
-        (self.collection, self.runs) = (collection, runs)
+        self.collection = collection
+        self.runs = runs
     }
 
     func write(to chunks: inout StateChunkWriter) throws { try write(collection, to: &chunks) }

@@ -57,7 +57,9 @@ final class IncomingState: Sendable {
         in block: SharedMemoryBlock? = nil, _ slots: StateChunk.Slots? = nil,
         tell: @escaping @Sendable (Progress) -> Void
     ) {
-        (self.block, self.slots, self.tell) = (block, slots, tell)
+        self.block = block
+        self.slots = slots
+        self.tell = tell
     }
 
     // MARK: - From the mesh

@@ -23,7 +23,10 @@ struct PieceHead: Equatable, Sendable {
 
     func write(to writer: inout WireWriter) { writer.writeHead(tag, count: count) }
 
-    init(tag: WireTag, count: Int) { (self.tag, self.count) = (tag, count) }
+    init(tag: WireTag, count: Int) {
+        self.tag = tag
+        self.count = count
+    }
 
     init(from reader: inout WireReader) throws {
         let start = reader.offset
@@ -102,7 +105,8 @@ extension Dictionary: Pieces, Piecewise where Key: Codable, Value: Codable {
     var head: PieceHead { PieceHead(tag: .map, count: count) }
 
     func writePieces(to chunks: inout StateChunkWriter) throws {
-        let (key, value) = (WireElementWriter<Key>(), WireElementWriter<Value>())
+        let key = WireElementWriter<Key>()
+        let value = WireElementWriter<Value>()
         try chunks.write(each: self, weighing: Self.entrySize) { writer, entry in
             try key.write(entry.key, to: &writer)
             try value.write(entry.value, to: &writer)
@@ -111,7 +115,8 @@ extension Dictionary: Pieces, Piecewise where Key: Codable, Value: Codable {
 
     init?(head: PieceHead, pieces: inout StateChunkReader) throws {
         guard head.tag == .map else { return nil }
-        let (key, value) = (WireElementReader<Key>(), WireElementReader<Value>())
+        let key = WireElementReader<Key>()
+        let value = WireElementReader<Value>()
         self.init(minimumCapacity: try head.reserved(for: Self.entrySize))
         try pieces.read(head.count) { reader in
             let start = reader.offset

@@ -9,7 +9,10 @@ public struct SavedState: Sendable {
     var keyedMaps: Set<String> = []
 
     /// Makes a state without properties.
-    init() { (snapshot, fields) = ([], [:]) }
+    init() {
+        snapshot = []
+        fields = [:]
+    }
 
     /// Takes a snapshot apart.
     ///

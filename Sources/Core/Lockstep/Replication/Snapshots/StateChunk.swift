@@ -19,7 +19,8 @@ package struct StateChunk: Codable, Sendable {
         let size: Int
 
         package init(count: Int, size: Int) {
-            (self.count, self.size) = (count, size)
+            self.count = count
+            self.size = size
         }
 
         /// The slots for states that take more than a message or two.

@@ -82,7 +82,8 @@ struct StateChunkReader {
         let former = part
         part = nil
         let next = try incoming.next(after: former)
-        (part, offset) = (next, 0)
+        part = next
+        offset = 0
         return try presentPart()
     }
 

@@ -72,7 +72,8 @@ struct StateChunkWriter: ~Copyable {
     private mutating func sendAll(isLast: Bool) throws {
         let size = outgoing.slots.size
         let count = writer.count
-        let (before, after) = (sent, isLast ? 1 : max(sent, min(Double(done) / Double(weight), 1)))
+        let before = sent
+        let after = isLast ? 1 : max(sent, min(Double(done) / Double(weight), 1))
         var start = 0
         repeat {
             if start > 0 { try outgoing.waitForRoom(for: number) }

@@ -16,7 +16,8 @@ final class StateLayer {
     private var anchor: [UInt8]?
 
     init(_ chunks: IncomingState, over below: StateLayer?) {
-        (self.chunks, self.below) = (StateChunkReader(chunks), below)
+        self.chunks = StateChunkReader(chunks)
+        self.below = below
     }
 
     /// Writes the whole state, as a snapshot of one layer would have it.
@@ -53,7 +54,10 @@ final class StateLayer {
 
     private func nextField() throws -> StateFields.Field? {
         field = try chunks.read(StateFields.Field.read)
-        (offset, unchanged, isRunNext, anchor) = (0, 0, false, nil)
+        offset = 0
+        unchanged = 0
+        isRunNext = false
+        anchor = nil
         own = field?.isChanges == true ? 0 : field?.head?.count ?? 0
         return field
     }
@@ -72,7 +76,8 @@ final class StateLayer {
         guard let head = field.head else { return try chunks.read { try $0.skip() } }
         if head.tag == .bytes { return _ = try chunks.readBytes(head.reserved(for: 1)) }
         while offset + unchanged < head.count {
-            (offset, unchanged) = (offset + unchanged, 0)
+            offset = offset + unchanged
+            unchanged = 0
             if own > 0 { try nextElement { _ in } } else { try readPart() }
         }
     }
@@ -111,7 +116,8 @@ final class StateLayer {
         defer { isRunNext.toggle() }
         let count = Int(clamping: try chunks.read { try $0.read(UInt.self) })
         guard isRunNext else { return own = count }
-        (unchanged, anchor) = (count, try chunks.readEncoded(nil))
+        anchor = try chunks.readEncoded(nil)
+        unchanged = count
     }
 
     private static let lacking = WireError.malformed(

@@ -40,7 +40,10 @@ package final class StateExchange: Sendable {
         pollers: Pollers, mesh: any MeshPort, messages: StateChunk.Slots = .messages,
         sharesMemory: @escaping @Sendable (_ node: UInt64) -> Bool?
     ) {
-        (self.pollers, self.mesh, self.messages, self.sharesMemory) = (pollers, mesh, messages, sharesMemory)
+        self.pollers = pollers
+        self.mesh = mesh
+        self.messages = messages
+        self.sharesMemory = sharesMemory
     }
 
     // MARK: - Members that come and go
@@ -208,11 +211,15 @@ package final class StateExchange: Sendable {
 
     /// Waits while other nodes fetch this node's state: until `isOver`, or until no chunk has been taken for `limit`.
     nonisolated(nonsending) func waitWhileGiving(limit: Duration, until isOver: () -> Bool) async throws {
-        var (taken, deadline) = (state.withLock(\.taken), limit.deadline)
+        var taken = state.withLock(\.taken)
+        var deadline = limit.deadline
         while !isOver(), now() < deadline {
             try await sleep(for: min(limit, lookPause))
             let takenNow = state.withLock(\.taken)
-            if takenNow != taken { (taken, deadline) = (takenNow, limit.deadline) }
+            if takenNow != taken {
+                taken = takenNow
+                deadline = limit.deadline
+            }
         }
     }
 

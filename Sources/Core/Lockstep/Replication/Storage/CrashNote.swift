@@ -13,7 +13,9 @@ final class CrashNote: Sendable {
     init?(of group: String, on disk: any Disk, build: UInt64 = 0) {
         guard disk is LocalDisk else { return nil }
         name = "crash-\(String(StableHash.of(group), radix: 16))"
-        (path, self.disk, self.build) = ("\(disk.path)/\(name)", disk, build)
+        path = "\(disk.path)/\(name)"
+        self.disk = disk
+        self.build = build
     }
 
     /// Runs entries of a term. A crash of this thread notes the one that was marked last.

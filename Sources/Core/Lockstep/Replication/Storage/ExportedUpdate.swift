@@ -39,7 +39,8 @@ extension HistoryReader {
                 var update = ExportedUpdate(position: position)
                 let isExported = versions.contains(position.version)
                 if entry.kind == .update {
-                    (update.kind, update.sender) = ("part", senders.dropFirst(entry.sender).first?.name)
+                    update.kind = "part"
+                    update.sender = senders.dropFirst(entry.sender).first?.name
                     parts.withWhole(of: entry, at: position) { isExported ? update.read($0, names: names) : nil }
                 }
                 guard isExported else { return }

@@ -49,7 +49,8 @@ extension GroupLog {
     func sign(within timeout: Duration) async {
         guard let signer, node.ending == nil else { return }
         let reader = reader
-        let (former, index) = (reader.history, min(reader.history.end.index, applied.load(ordering: .relaxed)))
+        let former = reader.history
+        let index = min(reader.history.end.index, applied.load(ordering: .relaxed))
         guard index > former.signedHead?.position.index ?? 0 else { return }
         do {
             try await NodeLog.read(within: timeout) { [self] in

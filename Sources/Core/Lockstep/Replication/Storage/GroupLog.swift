@@ -46,7 +46,10 @@ final class GroupLog: Sendable {
         signing: HistorySigning? = nil, in node: NodeLog,
         decode: (LoggedState) throws -> Void
     ) throws {
-        (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
+        self.group = group
+        self.schema = schema
+        self.policy = policy
+        self.node = node
         var reader = node.store.reader(of: group.name, sharingReads: Self.pause)
         let stored = reader.history.stored
         try stored.checkSchema(of: group, in: node.store.disk.path)
@@ -274,7 +277,10 @@ final class GroupLog: Sendable {
     func noteDamage(_ error: LogError) {
         node.logger.warning(
             "a log is damaged, and gets a new snapshot", metadata: ["group": "\(group)", "reason": "\(error)"])
-        state.withLock { ($0.firstTrusted, $0.snapshot) = (nil, (0, 0, 0)) }
+        state.withLock {
+            $0.firstTrusted = nil
+            $0.snapshot = (0, 0, 0)
+        }
         session?.wake()
     }
 }

@@ -28,7 +28,10 @@ final class LogSession: Sendable {
         let receive: @Sendable (LogRecord) -> Void
     }
 
-    init(_ log: GroupLog, _ wake: @escaping @Sendable () -> Void) { (self.log, self.wake) = (log, wake) }
+    init(_ log: GroupLog, _ wake: @escaping @Sendable () -> Void) {
+        self.log = log
+        self.wake = wake
+    }
 
     /// The index up to which the log is durable.
     var persisted: UInt64 { durableIndex.load(ordering: .acquiring) }

@@ -141,13 +141,16 @@ extension LogSession {
             log.isNewRelease || sender.build != log.build
             ? ReleaseCheck(calls, of: log.group, against: log.reader.history.stored) : nil
         try release?.begin(after: log.sharingReader)
-        var (end, queued) = (start, 0)
+        var end = start
+        var queued = 0
         while case .record(end, let next, let count) = part {
             let record = LogRecord(start: end, end: next, bytes: try chunks.readBytes(count))
             try release?.check(received: record)
             append(record)
             if (queued + count) >> 22 > queued >> 22 { try wait() }
-            (end, queued, part) = (next, queued + count, try chunks.read { try $0.read() })
+            part = try chunks.read { try $0.read() }
+            end = next
+            queued = queued + count
         }
         guard case .end(end) = part else { throw Self.outOfPlace }
         log.node.logger.info(
@@ -167,7 +170,9 @@ extension LogSession {
     ) throws -> Int {
         let store = log.node.store
         var reader = log.reader
-        var (snapshots, files, archives) = ([Snapshot](), [SnapshotWriter](), [Archive]())
+        var snapshots = [Snapshot]()
+        var files = [SnapshotWriter]()
+        var archives = [Archive]()
         while true {
             guard case .snapshot(let position, let shared, let isLast) = part else { throw Self.outOfPlace }
             var layers = Array(snapshots.last?.layers.prefix(max(shared, 0)) ?? [])
@@ -187,10 +192,12 @@ extension LogSession {
             snapshots.append(snapshot)
             if isLast { break }
             while case .record = part {
-                var (records, bytes) = ([LogRecord](), 0)
+                var records = [LogRecord]()
+                var bytes = 0
                 while bytes < store.segmentBytes, case .record(let start, let end, let count) = part {
                     records.append(LogRecord(start: start, end: end, bytes: try chunks.readBytes(count)))
-                    (bytes, part) = (bytes + count, try chunks.read { try $0.read() })
+                    part = try chunks.read { try $0.read() }
+                    bytes = bytes + count
                 }
                 archives.append(try Archive(records, of: reader.history, in: store))
             }

@@ -25,13 +25,18 @@ package struct LoggedState: Sendable {
     fileprivate static let (goesOn, isLast): (UInt8, UInt8) = (1, 2)
     private static let chunkBytes = 1 << 16
 
-    init(_ header: Header, _ state: CapturedState) { (self.header, source) = (header, .captured(state)) }
+    init(_ header: Header, _ state: CapturedState) {
+        self.header = header
+        source = .captured(state)
+    }
 
     /// Reads the header of a snapshot.
     package init(_ snapshot: Snapshot, in reader: HistoryReader, progress: LoadProgress? = nil) throws {
-        var (layers, top) = (try snapshot.layers.map(reader.open), [UInt8]())
+        var layers = try snapshot.layers.map(reader.open)
+        var top = [UInt8]()
         for place in layers.indices { top = try layers[place].next() ?? [] }
-        (header, source) = (try WireReader.value(in: top), .stored(layers, progress))
+        header = try WireReader.value(in: top)
+        source = .stored(layers, progress)
     }
 
     /// Begins to read the state. The caller must end that with ``ReplicaSnapshot/finish()``.
@@ -115,7 +120,10 @@ private final class ChunkSource: @unchecked Sendable {
     private let progress: LoadProgress?
     private weak var incoming: IncomingState?
 
-    init(_ reader: SnapshotReader, _ progress: LoadProgress?) { (self.reader, self.progress) = (reader, progress) }
+    init(_ reader: SnapshotReader, _ progress: LoadProgress?) {
+        self.reader = reader
+        self.progress = progress
+    }
 
     func begin() -> IncomingState {
         let incoming = IncomingState { if case .taken(let count) = $0 { self.put(count) } }

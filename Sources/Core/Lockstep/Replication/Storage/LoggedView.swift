@@ -22,13 +22,17 @@ package struct LoggedView: Sendable, Codable {
     }
 
     init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64, history: HistoryID?) {
-        (self.term, number, self.level, self.history) = (term, view.number, level, history)
+        self.term = term
+        number = view.number
+        self.level = level
+        self.history = history
         members = view.members.map {
             Member(
                 name: $0.name, incarnation: $0.incarnation, isReplica: replicas.contains($0), processID: $0.processID,
                 role: $0.role, labels: $0.labels)
         }
-        (left, failed) = (view.change?.left.map(\.incarnation) ?? [], view.change?.failed.map(\.incarnation) ?? [])
+        left = view.change?.left.map(\.incarnation) ?? []
+        failed = view.change?.failed.map(\.incarnation) ?? []
     }
 
     private var allMembers: [View.Member] {

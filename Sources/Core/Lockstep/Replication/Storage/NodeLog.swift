@@ -87,7 +87,10 @@ package final class NodeLog: Sendable {
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
         let bytes = store.manifest.groups.values.reduce(0) { $0 + ($1.snapshots.first.map($1.bytes(from:)) ?? 0) }
         loadTimeout = configuration.joinTimeout.clamped + .seconds(bytes >> 20)
-        (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
+        self.store = store
+        self.configuration = configuration
+        self.rules = rules
+        self.logger = logger
         fence = configuration.mirror.map { _ in Fence() }
         acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))
     }
@@ -346,7 +349,8 @@ package final class NodeLog: Sendable {
         state.withLock { state in
             let isDue = state.gatherers == 0 && !state.mayWait
             let work: [Work] = isDue ? Self.takeBatch(from: &state.queue) : []
-            (state.isAsleep, state.turns) = (work.isEmpty, state.turns + 1)
+            state.turns = state.turns + 1
+            state.isAsleep = work.isEmpty
             return state.ending == nil ? work : nil
         }
     }
@@ -380,7 +384,8 @@ package final class NodeLog: Sendable {
         var ends: [(session: LogSession, index: UInt64?, mark: UInt64?)] = []
         var places: [ObjectIdentifier: Int] = [:]
         for case .append(let record, let session) in work where !session.hasEnded {
-            let (group, place) = (session.log.group.name, places[ObjectIdentifier(session)] ?? ends.count)
+            let group = session.log.group.name
+            let place = places[ObjectIdentifier(session)] ?? ends.count
             if place == ends.count {
                 // The latest mark stands for all that were queued.
                 let mark = session.nextMark
@@ -418,7 +423,8 @@ package final class NodeLog: Sendable {
     /// Finds a write that hangs, and idle groups whose snapshot is due. It counts checks and not time, so a pause of
     /// the whole process is not blamed on the disk.
     private func watch() async throws {
-        var (lastTurn, looks) = (0, 0)
+        var lastTurn = 0
+        var looks = 0
         while true {
             try await sleep(for: configuration.diskTimeout / 4)
             let (turn, isAsleep, groups) = state.withLock { ($0.turns, $0.isAsleep, $0.groups) }
@@ -431,7 +437,8 @@ package final class NodeLog: Sendable {
             store.forgetIdleReads()
             // An idle writer checks its files too.
             if isAsleep, store.disk.isExposed { sleeper.wake() }
-            (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
+            looks = turn == lastTurn && !isAsleep ? looks + 1 : 0
+            lastTurn = turn
             if looks >= 4 { stalledTurn.store(turn, ordering: .relaxed) }
             let isAwaited =
                 sessions.contains(where: \.isBehind) || groups.values.contains { $0.owesVote.load(ordering: .relaxed) }
@@ -461,7 +468,10 @@ package final class NodeLog: Sendable {
     package func end(because error: LockstepError) -> (@Sendable (LockstepError) -> Void)? {
         let former = state.withLock { state in
             let former = state
-            (state.ending, state.queue, state.groups, state.onFailure) = (state.ending ?? error, [], [:], nil)
+            state.ending = state.ending ?? error
+            state.queue = []
+            state.groups = [:]
+            state.onFailure = nil
             state.snapshots = []
             unlockIfDone(state)
             return former

@@ -21,7 +21,9 @@ package struct Poison: Sendable {
             }
         }
         guard let found else { return nil }
-        (entry, version, method) = (LogEntryID(before: found.position), found.position.version, found.method)
+        entry = LogEntryID(before: found.position)
+        version = found.position.version
+        method = found.method
     }
 
     /// Records in the directory of an ended node that the group's next recovery skips a version. It blocks.

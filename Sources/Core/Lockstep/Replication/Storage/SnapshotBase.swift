@@ -18,14 +18,20 @@ struct SnapshotBase: Sendable {
     let cost: Int
 
     init(_ snapshot: Snapshot, of state: CapturedState, after former: SnapshotBase?) {
-        (layers, peakCount) = (snapshot.layers, Self.count(in: state))
-        if let former, layers.count > 1 { (checkAt, peakCount) = (former.checkAt, max(peakCount, former.peakCount)) }
-        var (weight, trackedWeight) = (0, 0)
+        layers = snapshot.layers
+        peakCount = Self.count(in: state)
+        if let former, layers.count > 1 {
+            checkAt = former.checkAt
+            peakCount = max(peakCount, former.peakCount)
+        }
+        var weight = 0
+        var trackedWeight = 0
         for field in state.fields {
             let pieces = field.pieces()?.weight ?? 0
             weight += pieces
             guard let collection = field.collection else { continue }
-            (revisions[field.name], trackedWeight) = (collection.revision, trackedWeight + pieces)
+            revisions[field.name] = collection.revision
+            trackedWeight = trackedWeight + pieces
         }
         // Deltas follow a whole snapshot, unless a delta was tried in vain or most of the state cannot have any.
         let beginsChain = layers.count == 1 && former?.isFull != false && trackedWeight > weight / 2

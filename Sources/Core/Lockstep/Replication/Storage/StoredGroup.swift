@@ -64,7 +64,9 @@ package struct Vote: Sendable, Hashable, Codable {
     /// Takes over the newer parts of another vote.
     mutating func merge(_ other: Vote) {
         verdict = laterVerdict(with: other)
-        (origin, term, level) = (origin == 0 ? other.origin : origin, max(term, other.term), max(level, other.level))
+        origin = origin == 0 ? other.origin : origin
+        term = max(term, other.term)
+        level = max(level, other.level)
         if other.promotions ?? 0 > promotions ?? 0 { promotions = other.promotions }
         guard let theirs = other.sets.last?.id else { return }
         if sets.last.map({ $0.id < theirs || $0.id == theirs && sets.count > other.sets.count }) ?? true {
@@ -119,7 +121,9 @@ package struct StoredGroup: Sendable, Hashable, Codable {
 
     fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {
         betterBackups = isComplete ? nil : vote.sets.last?.holders.values.sorted() ?? betterBackups
-        (vote.origin, vote.sets, acceptsLoss) = (origin, [], false)
+        vote.origin = origin
+        vote.sets = []
+        acceptsLoss = false
         // The operator has chosen the state by choosing the copy.
         vote.verdict = nil
         snapshotVerdict = nil
@@ -128,7 +132,8 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     /// Returns the metadata for an empty log, with which a node waits for a restored node and does not begin the group anew.
     fileprivate func awaiting(_ node: String) -> StoredGroup {
         var waiting = StoredGroup()
-        (waiting.betterBackups, waiting.vote.promotions) = (betterBackups ?? [node], vote.promotions)
+        waiting.betterBackups = betterBackups ?? [node]
+        waiting.vote.promotions = vote.promotions
         return waiting
     }
 
@@ -137,7 +142,10 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         if encodedSchema != nil, schema == nil { throw .unreadableMetadata(of: group.name, in: directory) }
     }
 
-    mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
+    mutating func skip(only entries: Set<LogEntryID>) {
+        skipped = entries
+        skipTerm = vote.term
+    }
 }
 
 /// A schema that stays in its encoding. A failover changes the vote beside it three times, and decoding the schema each time would take

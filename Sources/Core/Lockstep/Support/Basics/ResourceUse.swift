@@ -47,7 +47,10 @@ public struct ResourceUse: Sendable {
     public let group: String?
 
     init(_ kind: Kind, _ used: Int, of limit: Int, group: String? = nil) {
-        (self.kind, self.used, self.limit, self.group) = (kind, used, limit, group)
+        self.kind = kind
+        self.used = used
+        self.limit = limit
+        self.group = group
     }
 
     var fraction: Double { Double(used) / Double(max(limit, 1)) }

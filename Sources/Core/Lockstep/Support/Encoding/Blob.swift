@@ -28,7 +28,10 @@ public struct Blob: Sendable {
     private let storage: Storage
     private let range: Range<Int>
 
-    fileprivate init(_ storage: Storage, _ range: Range<Int>) { (self.storage, self.range) = (storage, range) }
+    fileprivate init(_ storage: Storage, _ range: Range<Int>) {
+        self.storage = storage
+        self.range = range
+    }
 
     init(_ bytes: SharedBytes) { self.init(Storage(bytes), 0..<bytes.count) }
 
@@ -166,7 +169,8 @@ final class BlobLoan {
 
     /// Calls `body` with the bytes of a message. Returns the blobs that have outlived `body`, and need memory of their own.
     static func with(_ message: SharedBytes, _ body: (UnsafeRawBufferPointer) -> Void) -> [Blob] {
-        let (loan, outer) = (BlobLoan(message), pthread_getspecific(current))
+        let loan = BlobLoan(message)
+        let outer = pthread_getspecific(current)
         pthread_setspecific(current, Unmanaged.passUnretained(loan).toOpaque())
         message.withUnsafeBytes(body)
         pthread_setspecific(current, outer)

@@ -44,7 +44,8 @@ public struct UnchangedRun: Sendable, Equatable {
 
     /// Creates a run.
     public init(_ offsets: Range<Int>, formerOffset: Int? = nil) {
-        (self.offsets, self.formerOffset) = (offsets, formerOffset)
+        self.offsets = offsets
+        self.formerOffset = formerOffset
     }
 }
 

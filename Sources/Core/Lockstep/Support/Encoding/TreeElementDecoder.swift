@@ -18,9 +18,15 @@ struct TreeElementDecoder: UnkeyedDecodingContainer {
         reader = decoder.reader
         let head = try reader.readPresentHead()
         switch head {
-        case .array(let count), .set(let count): (length, isBytes) = (count, false)
-        case .bytes(let count): (length, isBytes) = (count, true)
-        case .map(let count): (length, isBytes) = (2 * count, false)
+        case .array(let count), .set(let count):
+            length = count
+            isBytes = false
+        case .bytes(let count):
+            length = count
+            isBytes = true
+        case .map(let count):
+            length = 2 * count
+            isBytes = false
         default: throw reader.unexpected(head, expected: "an array", at: decoder.reader.offset)
         }
         if !isBytes { try reader.descend() }

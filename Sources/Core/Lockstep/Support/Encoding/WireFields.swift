@@ -75,7 +75,10 @@ public struct WireFields {
     @usableFromInline var last: Range<Int>
 
     @usableFromInline
-    init(left: Int, at offset: Int) { (self.left, last) = (left, offset..<offset) }
+    init(left: Int, at offset: Int) {
+        self.left = left
+        last = offset..<offset
+    }
 }
 
 extension WireReader {

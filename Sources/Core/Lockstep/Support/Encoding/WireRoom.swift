@@ -20,12 +20,16 @@ struct WireRoom: @unchecked Sendable {
 
     /// Creates a buffer without memory.
     @inlinable @inline(__always)
-    init() { (start, capacity) = (Self.nowhere, 0) }
+    init() {
+        start = Self.nowhere
+        capacity = 0
+    }
 
     /// Creates a buffer that fills lent memory first. The memory must outlive the buffer.
     @inlinable @inline(__always)
     init(lent memory: UnsafeMutableRawBufferPointer) {
-        (start, capacity) = (memory.baseAddress ?? Self.nowhere, memory.count)
+        start = memory.baseAddress ?? Self.nowhere
+        capacity = memory.count
     }
 
     /// Returns the buffer and gives up its memory, so that the result holds the only reference.
@@ -74,7 +78,9 @@ extension WireRoom {
         // The elements are stored in the object, which never moves, so the pointer stays valid.
         let elements = memory.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) }
         elements.copyMemory(from: start, byteCount: count)
-        (start, owner, self.capacity) = (elements, memory, capacity)
+        start = elements
+        owner = memory
+        self.capacity = capacity
     }
 
     /// Stores an integer as it is. Room for it must be reserved.

@@ -42,7 +42,8 @@ extension Dictionary: WireWritable where Key: Encodable, Value: Encodable {
     /// Writes keys and values in ascending order of the bytes of the keys.
     public func write(to writer: inout WireWriter) throws {
         var sorter = try WireSorter(writer, count: count)
-        let (keys, values) = (WireElementWriter<Key>(), WireElementWriter<Value>())
+        let keys = WireElementWriter<Key>()
+        let values = WireElementWriter<Value>()
         for (key, value) in self {
             try sorter.add(key: { try keys.write(key, to: &$0) }, value: { try values.write(value, to: &$0) })
         }
@@ -63,7 +64,8 @@ extension Dictionary: WireReadable where Key: Decodable, Value: Decodable {
 
     private init(wire reader: inout WireReader, count: Int) throws {
         self.init(minimumCapacity: Swift.min(count, WireLimit.reserved))
-        let (keys, values) = (WireElementReader<Key>(), WireElementReader<Value>())
+        let keys = WireElementReader<Key>()
+        let values = WireElementReader<Value>()
         var order = WireOrder()
         for _ in 0..<count {
             let start = reader.offset

@@ -70,7 +70,8 @@ public struct WireWriter: ~Copyable, Sendable {
     /// Makes an empty writer for parts of another writer's output.
     init(nestedIn other: borrowing WireWriter) {
         self.init(room: WireRoom(), elementsLeft: other.elementsLeft)
-        (depth, calls) = (other.depth, other.calls)
+        depth = other.depth
+        calls = other.calls
     }
 
     /// Returns the number of bytes that a value takes; fewer if it cannot be encoded.

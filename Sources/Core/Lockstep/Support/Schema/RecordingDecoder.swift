@@ -28,12 +28,16 @@ final class TypeRecord {
     private var isOpaque = false
 
     init(_ describer: TypeDescriber, _ attempt: Attempt) {
-        (self.describer, self.attempt, wantedCase) = (describer, attempt, nil)
+        self.describer = describer
+        self.attempt = attempt
+        wantedCase = nil
     }
 
     /// Reads an enum as one of its cases.
     init(_ describer: TypeDescriber, case number: Int, of count: Int) {
-        (self.describer, attempt, wantedCase) = (describer, .empty, (number, count))
+        self.describer = describer
+        attempt = .empty
+        wantedCase = (number, count)
     }
 
     /// The shape of the type; nil if it could not be determined.

@@ -68,7 +68,8 @@ extension ActorSchema {
 
 extension ActorSchema.Method {
     fileprivate func difference(from other: ActorSchema.Method, _ types: inout TypeComparison) -> String? {
-        let (here, there) = (types.here, types.there)
+        let here = types.here
+        let there = types.there
         if names.isDisjoint(with: other.names) {
             return "\(name) on \(here) and \(other.name) on \(there) have the same number; rename one of them"
         }

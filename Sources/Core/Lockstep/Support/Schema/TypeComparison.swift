@@ -52,7 +52,8 @@ struct TypeComparison {
     }
 
     private mutating func difference(_ type: String, _ other: String, at place: Place) -> String? {
-        let (type, other) = (types.withoutWrappers(type), others.withoutWrappers(other))
+        let type = types.withoutWrappers(type)
+        let other = others.withoutWrappers(other)
         guard compared.insert(Pair(type: type, other: other)).inserted else { return nil }
         switch (types[type], others[other]) {
         case (.optional(let one)?, .optional(let two)?): return difference(one, two, at: place)

@@ -72,7 +72,8 @@ final class TypeDescriber {
         case .array(let element): return ("[\(describe(element))]", .array(describe(element)), empty)
         case .set(let element): return ("Set<\(describe(element))>", .set(describe(element)), empty)
         case .map(let key, let value):
-            let (key, value) = (describe(key), describe(value))
+            let key = describe(key)
+            let value = describe(value)
             return ("[\(key): \(value)]", .dictionary(key: key, value: value), empty)
         }
     }
@@ -85,7 +86,8 @@ final class TypeDescriber {
     /// Returns a type's name as the source spells it, with a number if a type of another scope has that name.
     private func newName(of type: Any.Type) -> String {
         if type == Void.self { return "Void" }
-        let (name, taken) = ("\(type)", Set(names.values))
+        let name = "\(type)"
+        let taken = Set(names.values)
         let others = (2...).lazy.map { "\(name) (\($0))" }
         return taken.contains(name) ? others.first { !taken.contains($0) } ?? name : name
     }

@@ -54,7 +54,8 @@ package final class BlockingThread: Sendable {
 
     /// Begins work on another thread, and returns the closure that waits for it.
     static func begin(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) -> () throws -> Void {
-        let (sleeper, reply) = (Sleeper(), PendingReply())
+        let sleeper = Sleeper()
+        let reply = PendingReply()
         work { error in
             if let error { reply.fail(error) } else { reply.succeed(()) }
             sleeper.wake()

@@ -20,7 +20,10 @@ struct CoreSet: Equatable, Sequence {
         self.init(cores: cores, count: Int(count))
     }
 
-    private init(cores: lockstep_cores, count: Int) { (self.cores, self.count) = (cores, count) }
+    private init(cores: lockstep_cores, count: Int) {
+        self.cores = cores
+        self.count = count
+    }
 
     /// True if the set has a core. It is called for each peer, so it does not scan all cores.
     func contains(_ core: Int) -> Bool {

@@ -76,8 +76,12 @@ package final class PendingReply: @unchecked Sendable {
     /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
         // Assigning nil to a reference that is nil still calls the runtime.
-        if !isPlain { (error, result) = (nil, ReplySlot()) }
-        (id, result.type) = (nil, nil)
+        if !isPlain {
+            error = nil
+            result = ReplySlot()
+        }
+        id = nil
+        result.type = nil
         phase.store(Phase.pending, ordering: .relaxed)
     }
 
@@ -100,10 +104,18 @@ package final class PendingReply: @unchecked Sendable {
     package func fail(_ error: any Error) { answer { $0.error = error } }
 
     /// Takes the outcome of another call, which is answered.
-    func answer(like other: PendingReply) { answer { ($0.error, $0.result) = (other.error, other.result) } }
+    func answer(like other: PendingReply) {
+        answer {
+            $0.error = other.error
+            $0.result = other.result
+        }
+    }
 
     package func answer(with outcome: ReplyOutcome) {
-        answer { ($0.error, $0.result) = (outcome.error, outcome.result) }
+        answer {
+            $0.error = outcome.error
+            $0.result = outcome.result
+        }
     }
 
     /// Returns the outcome, and resets the reply for another call that no task waits for.
@@ -210,7 +222,10 @@ package struct ReplyOutcome: @unchecked Sendable {
         result.put(ReplySlot.Encoded(bytes: bytes))
     }
 
-    fileprivate init(error: (any Error)?, result: ReplySlot) { (self.error, self.result) = (error, result) }
+    fileprivate init(error: (any Error)?, result: ReplySlot) {
+        self.error = error
+        self.result = result
+    }
 
     /// The size of a result that has come from another process; otherwise 0.
     var encodedBytes: Int { result.holds(ReplySlot.Encoded.self) ? (result.get() as ReplySlot.Encoded).bytes.count : 0 }

@@ -38,7 +38,11 @@ struct BulkStep: RawRepresentable {
     let size: Int
     let amount: Int
 
-    init(_ kind: Kind, size: Int = 0, amount: Int = 0) { (self.kind, self.size, self.amount) = (kind, size, amount) }
+    init(_ kind: Kind, size: Int = 0, amount: Int = 0) {
+        self.kind = kind
+        self.size = size
+        self.amount = amount
+    }
 
     init?(rawValue: String) {
         let words = rawValue.split(separator: " ").map(String.init)
@@ -85,8 +89,11 @@ struct BulkMember: AsyncParsableCommand {
     }
 
     private func send(_ step: BulkStep, to sink: BulkSink.Handle) async throws -> SteppedMembers.Figures {
-        let (start, window) = (now(), max(2, min(256, (4 << 20) / step.size)))
-        var (calls, count, sum) = (Deque<Call<Void>>(), 0 as UInt64, 0 as UInt64)
+        let start = now()
+        let window = max(2, min(256, (4 << 20) / step.size))
+        var calls = Deque<Call<Void>>()
+        var count = 0 as UInt64
+        var sum = 0 as UInt64
         repeat {
             let message = try sink.group.makeBlob(count: step.size) { sum &+= Payload.fill(&$0, number: count) }
             calls.append(try await sink.pipeline.take(message))

@@ -58,7 +58,8 @@ struct ByzantineCommand: AsyncParsableCommand {
 
     /// Returns the times a second that some tasks together can do some work.
     private func rate(tasks count: Int, _ work: @escaping @Sendable (Int) async throws -> Void) async throws -> UInt64 {
-        let (start, end) = (now(), Duration.seconds(seconds).deadline)
+        let start = now()
+        let end = Duration.seconds(seconds).deadline
         let total = try await withThrowingTaskGroup(of: Int.self) { tasks in
             for task in 0..<count {
                 tasks.addTask {
@@ -94,7 +95,8 @@ struct ByzantineCommand: AsyncParsableCommand {
     }
 
     private func measureParties(_ clientKeys: [PrivateKey]) async throws -> (latency: UInt64, rate: UInt64) {
-        let (folder, keys) = (try TemporaryFolder(), try (0..<4).map { _ in try PrivateKey() })
+        let folder = try TemporaryFolder()
+        let keys = try (0..<4).map { _ in try PrivateKey() }
         // A loopback address of its own keeps the ports free.
         let host = "127.\((0..<3).map { _ in "\(Int.random(in: 1...254))" }.joined(separator: "."))"
         let committee = Committee(

@@ -25,7 +25,11 @@ struct CoordinationBench {
     init(_ node: Node, from caller: CallerPlace, asClient: Bool, members: Int, clients: Int, seconds: Double)
         async throws
     {
-        (self.node, self.caller, self.members, self.clients, self.seconds) = (node, caller, members, clients, seconds)
+        self.node = node
+        self.caller = caller
+        self.members = members
+        self.clients = clients
+        self.seconds = seconds
         let own = try await node.coordination(Coordination.Options(on: node))
         try await own.barrier("hosted", parties: members).wait()
         let client = asClient ? try await Self.connect(to: node) : nil
@@ -80,7 +84,8 @@ struct CoordinationBench {
     }
 
     private func acquireAlone(until deadline: Int64) async throws -> (turn: Percentiles, wholeTurn: Percentiles) {
-        var (turn, wholeTurn) = (LatencyHistogram(), LatencyHistogram())
+        var turn = LatencyHistogram()
+        var wholeTurn = LatencyHistogram()
         var number = 0
         var now = lockstep_monotonic_ns()
         while now < deadline {
@@ -97,7 +102,8 @@ struct CoordinationBench {
 
     /// Connects this process's share of the clients, and lets them take their locks.
     private func holdMany() async throws -> [Client] {
-        let (step, clients) = (members * Self.beginningMax, clients)
+        let step = members * Self.beginningMax
+        let clients = clients
         return try await withThrowingTaskGroup(of: [Client].self) { group in
             for first in stride(from: Int(figures.rank), to: step, by: members) {
                 group.addTask { [self] in
@@ -129,7 +135,8 @@ struct CoordinationBench {
 
     /// Acquires and releases one hold repeatedly, in contention with all other members.
     private mutating func takeTurns(_ acquire: () async throws -> Hold) async throws {
-        let (start, deadline) = (lockstep_monotonic_ns(), deadline)
+        let start = lockstep_monotonic_ns()
+        let deadline = deadline
         var last = FencingToken(value: 0)
         while lockstep_monotonic_ns() < deadline {
             let hold = try await acquire()

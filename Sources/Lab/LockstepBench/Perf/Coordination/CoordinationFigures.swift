@@ -24,8 +24,10 @@ extension CoordinationFigures {
         turn = Percentiles(&fields, "turn")
         wholeTurn = Percentiles(&fields, "whole")
         crowded = Percentiles(&fields, "crowded")
-        (turns, nanoseconds) = (fields.take("turns"), fields.take("ns"))
-        (killed, elected) = (fields.take("killed"), fields.take("elected"))
+        turns = fields.take("turns")
+        nanoseconds = fields.take("ns")
+        killed = fields.take("killed")
+        elected = fields.take("elected")
     }
 
     var fields: [(String, UInt64)] {

@@ -14,7 +14,10 @@ struct CoordinationReport: PrintableReport {
         _ primitive: Primitive, from caller: CallerPlace = .poller, asService: Bool = false, clients: Int = 0,
         _ trials: [[CoordinationFigures]]
     ) {
-        (self.primitive, self.caller, self.clients, self.trials) = (primitive, caller, clients, trials)
+        self.primitive = primitive
+        self.caller = caller
+        self.clients = clients
+        self.trials = trials
         self.asService = asService
     }
 

@@ -32,7 +32,8 @@ final class DurableMeasurement {
 
     private func measureRates() throws {
         let rounds = try (0..<Self.rounds).map { _ in try (rate(of: .pipelineInMemory), rate(of: .pipeline)) }
-        (report.memoryRate, report.rate) = (rounds.map(\.0).median, rounds.map(\.1).median)
+        report.memoryRate = rounds.map(\.0).median
+        report.rate = rounds.map(\.1).median
     }
 
     private func rate(of step: DurableStep) throws -> UInt64 {
@@ -64,15 +65,18 @@ final class DurableMeasurement {
         }
         var transfer = try members.figures(of: last, in: "a log has caught up")
         var load = try members.figures(of: last, in: "a durable group is loaded")
-        (report.catchUp, report.transferred) = (start.take("nanoseconds"), transfer.take("entries"))
+        report.catchUp = start.take("nanoseconds")
+        report.transferred = transfer.take("entries")
         report.replayRate = load.take("replayed") * 1_000_000 / max(1, load.take("microseconds"))
     }
 
     private func measureSnapshots() throws {
         try perform(.hostLarge)
         let rounds = try (0..<Self.rounds).flatMap { _ in try perform(.callDuringSnapshot, onFirst: 1) }
-        (report.megabytes, report.copy) = (UInt64(options.megabytes), rounds["copy"].median)
-        (report.duringSnapshot, report.withoutSnapshot) = (rounds["during"].median, rounds["without"].median)
+        report.megabytes = UInt64(options.megabytes)
+        report.copy = rounds["copy"].median
+        report.duringSnapshot = rounds["during"].median
+        report.withoutSnapshot = rounds["without"].median
         report.duringAnySnapshot = rounds["during"].reduce(0, max)
     }
 

@@ -29,7 +29,8 @@ struct DurableMember: AsyncParsableCommand {
     private static let window = 8192
 
     func run() async throws {
-        let (signals, start) = (ProgramSignals.sequence(SIGUSR1), Stopwatch())
+        let signals = ProgramSignals.sequence(SIGUSR1)
+        let start = Stopwatch()
         let node = try await member.join(
             regionBytes: 1 << 30, logLevel: .info, dataDirectory: "\(folder)/\(member.name)")
         var groups = Groups(node: node, largeBytes: megabytes << 20)
@@ -66,7 +67,8 @@ struct DurableMember: AsyncParsableCommand {
 
     /// Returns the number of updates, when all are answered.
     private func pipeline(to tally: DurableTally.Handle, while goesOn: (UInt64) -> Bool) async throws -> UInt64 {
-        var (calls, count) = (Deque<Call<UInt64>>(), UInt64(0))
+        var calls = Deque<Call<UInt64>>()
+        var count = UInt64(0)
         repeat {
             calls.append(try await tally.pipeline.record(DurableStep.payload))
             if calls.count == Self.window { _ = try await calls.removeFirst().value }
@@ -155,7 +157,10 @@ private struct Groups {
         if let handle = handles[kind] { return handle }
         var options = GroupOptions(durability: kind == .memory ? .inMemory : .everyMember)
         // An audit of the large state, or another member's snapshot, would be a delay of its own.
-        if kind == .large { (options.auditInterval, options.snapshots.logBytes) = (0, 1 << 40) }
+        if kind == .large {
+            options.auditInterval = 0
+            options.snapshots.logBytes = 1 << 40
+        }
         let bytes = kind == .large ? largeBytes : 1
         let handle = try await node.host(GroupID(kind.rawValue), options: options) {
             DurableTally(ballastBytes: bytes, actorSystem: $0)

@@ -60,7 +60,8 @@ struct EtcdPeer: PeerSystem {
     mutating func receiveFrame(_ input: ArraySlice<UInt8>) throws -> Int? {
         let size = 9 + input.bigEndian(at: 0, bytes: 3)
         guard input.count >= size else { return nil }
-        let (flags, body) = (input[input.startIndex + 4], input.prefix(size).dropFirst(9))
+        let flags = input[input.startIndex + 4]
+        let body = input.prefix(size).dropFirst(9)
         switch Frame(rawValue: input[input.startIndex + 3]) {
         case .data: responses += 1
         case .headers where flags & Self.endStream != 0:

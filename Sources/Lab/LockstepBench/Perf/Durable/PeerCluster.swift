@@ -28,7 +28,8 @@ final class PeerCluster {
         let folder = try TemporaryFolder(in: directory)
         // An address of this host that no other process uses, so that fixed ports are free.
         let host = "127" + (1...3).map { _ in ".\(UInt8.random(in: 1...254))" }.joined()
-        (self.peer, self.folder) = (peer, folder)
+        self.peer = peer
+        self.folder = folder
         servers = (1...3).map { PeerServer(number: $0, host: host, directory: "\(folder.path)/\($0)") }
     }
 

@@ -25,7 +25,8 @@ final class PeerConnection {
     /// With the defaults, each connection makes one update.
     @discardableResult
     static func update(on connections: [PeerConnection], window: Int = 1, seconds: Double = 0) throws -> Int {
-        let (start, before) = (Stopwatch(), connections.reduce(0) { $0 + $1.sent })
+        let start = Stopwatch()
+        let before = connections.reduce(0) { $0 + $1.sent }
         for connection in connections { connection.wanted += window }
         while connections.contains(where: { $0.peer.answered < $0.wanted }) {
             if let signal = Interruption.signal { throw ProgramExit(signal: signal) }

@@ -92,7 +92,8 @@ struct HostOptions: ParsableArguments {
         configuration.listen = try listen ?? ownAddress()
         configuration.pollers = .count(pollers)
         if let key { configuration.key = .file(key) }
-        (configuration.joinTimeout, configuration.rejoin) = (PerfLimits.joinByHand, .never)
+        configuration.joinTimeout = PerfLimits.joinByHand
+        configuration.rejoin = .never
         configuration.failureTimeout = .milliseconds(failureTimeout)
         return HostMember(configuration: configuration)
     }

@@ -85,16 +85,18 @@ struct MirrorMember: AsyncParsableCommand {
         var figures = try await load(Duration.seconds(seconds).deadline)
         sampling.cancel()
         if case let lags = await sampling.value, !lags.isEmpty {
-            (figures["median lag ns"], figures["longest lag ns"], figures["last lag ns"]) = (
-                lags.sorted()[lags.count / 2], lags.max(), lags.last
-            )
+            figures["median lag ns"] = lags.sorted()[lags.count / 2]
+            figures["longest lag ns"] = lags.max()
+            figures["last lag ns"] = lags.last
         }
         for (figure, value) in figures.sorted(by: <) { Terminal.writeLine("\(name)\t\(figure)\t\(value)") }
     }
 
     /// Makes 10,000 updates a second, whatever their latency is.
     private func pace(_ counter: CallCounter.Handle, until end: Int64) async throws -> [String: Int64] {
-        var (timings, count, start) = ([Task<Int64, any Error>](), Int64(0), now())
+        var timings = [Task<Int64, any Error>]()
+        var count = Int64(0)
+        let start = now()
         while case let time = now(), time < end {
             while count < (time - start) / 100_000 {
                 let call = try await counter.pipeline.add(Int(count), 1, 2)
@@ -114,7 +116,8 @@ struct MirrorMember: AsyncParsableCommand {
     }
 
     private func flood(_ counter: CallCounter.Handle, until end: Int64) async throws -> [String: Int64] {
-        var (calls, count) = (Deque([try await counter.pipeline.add(0, 1, 2)]), 0)
+        var calls = Deque([try await counter.pipeline.add(0, 1, 2)])
+        var count = 0
         while now() < end {
             calls.append(try await counter.pipeline.add(count, 1, 2))
             if calls.count > 8192 { _ = try await calls.removeFirst().value }

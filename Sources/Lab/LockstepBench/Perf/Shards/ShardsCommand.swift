@@ -41,7 +41,8 @@ struct ShardsCommand: ParsableCommand {
             return rate
         }
         let (typed, batched) = (try rate(.typed, as: "typed, pipelined"), try rate(.batched, as: "typed, in batches"))
-        let (unsharded, keyed) = (try rate(.unsharded, as: "one group"), try rate(.keyed, as: "by key"))
+        let unsharded = try rate(.unsharded, as: "one group")
+        let keyed = try rate(.keyed, as: "by key")
         let transfers = try rate(.transfers, as: "transfers")
         report.goals += [
             Goal("batches / pipelined calls", batched.perSecond, to: typed.perSecond, atLeast: 4),
@@ -51,9 +52,8 @@ struct ShardsCommand: ParsableCommand {
         _ = try rate(.forwarded, onFirst: 1, as: "between groups, in memory")
         _ = try rate(.durableForwarded, onFirst: 1, as: "between groups, durable")
         let total = try three.perform(ShardsStep.total)["total"]
-        let (usual, resizing) = (
-            try three.perform(ShardsStep.latency, onFirst: 1), try three.perform(ShardsStep.latencyInResize, onFirst: 1)
-        )
+        let usual = try three.perform(ShardsStep.latency, onFirst: 1)
+        let resizing = try three.perform(ShardsStep.latencyInResize, onFirst: 1)
         guard try three.perform(ShardsStep.total)["total"] == total else {
             throw three.failure("The resize has changed the total.")
         }

@@ -109,7 +109,8 @@ struct ShardsMember: AsyncParsableCommand {
         -> SteppedMembers.Figures
     {
         try await timing { end in
-            var (calls, count) = (Deque<Call<Value>>(), 0)
+            var calls = Deque<Call<Value>>()
+            var count = 0
             while !count.isMultiple(of: 64) || now() < end {
                 calls.append(try await begin(count))
                 if calls.count == Self.window { _ = try await calls.removeFirst().value }

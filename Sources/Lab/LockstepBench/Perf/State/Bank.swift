@@ -18,7 +18,10 @@ struct Account: Codable, Sendable {
     /// Returns the key of an account: 22 characters, as a German IBAN has.
     static func key(_ number: Int) -> String { "DE\(10 + number % 89)37040044\(1_000_000_000 + number)" }
 
-    init(_ number: Int) { (owner, opened) = ("Customer No. \(10_000_000 + number)", 1_700_000_000 + Int64(number)) }
+    init(_ number: Int) {
+        owner = "Customer No. \(10_000_000 + number)"
+        opened = 1_700_000_000 + Int64(number)
+    }
 }
 
 /// The actor of `lockstep-lab perf state`. It uses one of its two collections.

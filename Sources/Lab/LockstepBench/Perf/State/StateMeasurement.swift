@@ -26,7 +26,8 @@ struct StateMeasurement {
     private let (members, accounts, collection): (SteppedMembers, Int, BankCollection)
 
     init(_ collection: BankCollection, _ options: StateCommand) throws {
-        (accounts, self.collection) = (options.accounts, collection)
+        accounts = options.accounts
+        self.collection = collection
         members = try SteppedMembers(
             StateMember.name, ["accounts": "\(accounts)", "collection": collection.rawValue], in: options.directory,
             patience: Self.patience)
@@ -52,7 +53,8 @@ struct StateMeasurement {
         try members.perform(StateStep.changeHundredth, onFirst: 1)
         try members.perform(StateStep.takeSnapshot)
         let snapshots = try LogStore.open(directory(of: 0), .read).reader(of: "bank").history.snapshots
-        (figures.wholeBytes, figures.nextBytes) = (UInt64(snapshots[0].bytes), UInt64(snapshots.last?.top.bytes ?? 0))
+        figures.wholeBytes = UInt64(snapshots[0].bytes)
+        figures.nextBytes = UInt64(snapshots.last?.top.bytes ?? 0)
         figures.peakBytes = try members.perform(StateStep.readMemory)["peak"].reduce(0, max)
         figures.restart = try timeRestart()
         return figures

@@ -67,9 +67,11 @@ struct StateMember: AsyncParsableCommand {
     /// Makes a transfer each millisecond until the task is cancelled, and returns the longest time of a call. A late call does not
     /// hold back the next ones.
     private func transfer(in bank: Bank.Handle) async throws -> UInt64 {
-        var (calls, next) = ([Task<UInt64, any Error>](), ContinuousClock.now)
+        var calls = [Task<UInt64, any Error>]()
+        var next = ContinuousClock.now
         repeat {
-            let (start, keys) = (Stopwatch(), (0..<2).map { _ in Account.key(.random(in: 0..<accounts)) })
+            let start = Stopwatch()
+            let keys = (0..<2).map { _ in Account.key(.random(in: 0..<accounts)) }
             calls.append(
                 Task {
                     try await bank.transfer(1, from: keys[0], to: keys[1])

@@ -37,7 +37,8 @@ struct RedisLoad {
     @discardableResult
     func run(_ next: () -> Batch?) throws -> [UInt64] {
         var events = connections.map { pollfd(fd: $0.socket.descriptor, events: Int16(POLLIN), revents: 0) }
-        var (awaited, times) = (connections.map { _ in (lines: 0, start: now()) }, [UInt64]())
+        var awaited = connections.map { _ in (lines: 0, start: now()) }
+        var times = [UInt64]()
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         func send(on index: Int) throws {
             guard let batch = next() else { return events[index].fd = -1 }

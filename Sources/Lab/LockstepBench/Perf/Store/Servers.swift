@@ -16,7 +16,8 @@ final class Servers {
         let folder = try TemporaryFolder(in: directory)
         // An address of this host that no other process uses, so that fixed ports are free.
         let host = "127" + (1...3).map { _ in ".\(UInt8.random(in: 1...254))" }.joined()
-        (self.folder, addresses) = (folder, (0..<count).map { NodeAddress(host, port: 16379 + $0) })
+        self.folder = folder
+        addresses = (0..<count).map { NodeAddress(host, port: 16379 + $0) }
         commands = addresses.enumerated().map { command($0, $1, "\(folder.path)/\($0)") }
         processes = try (0..<count).map(start)
     }

@@ -123,7 +123,8 @@ struct StorePerfCommand: ParsableCommand {
     ) throws {
         let rounds = try (0..<3).map { _ in
             try [ours, theirs].compactMap(\.self).map { server, batches in
-                let (load, watch) = (try RedisLoad(server, connections: connections), Stopwatch())
+                let load = try RedisLoad(server, connections: connections)
+                let watch = Stopwatch()
                 let count = try load.run(batches) { watch.seconds < seconds }.count
                 return UInt64(Double(count * length) / watch.seconds)
             }
@@ -139,7 +140,9 @@ struct StorePerfCommand: ParsableCommand {
     private func measureFailover(_ store: Servers, _ report: inout GoalReport) throws {
         let writes = writes(of: 1)
         let pauses = try (0..<6).map { round in
-            let (victim, load, watch) = (round % 3, try RedisLoad(store.addresses[(round + 1) % 3]), Stopwatch())
+            let victim = round % 3
+            let load = try RedisLoad(store.addresses[(round + 1) % 3])
+            let watch = Stopwatch()
             _ = try load.run(writes) { watch.seconds < 0.5 }
             store.processes[victim].kill()
             let times = try load.run(writes) { watch.seconds < 0.7 }
@@ -162,7 +165,9 @@ struct StorePerfCommand: ParsableCommand {
             return memory.ownBytes
         }
         if own.count == 2 { report.goals.append(Goal("memory without code / peer", own[0], to: own[1], atMost: 1.5)) }
-        let (saving, address, writes) = (DispatchGroup(), store.addresses[0], writes(of: 1))
+        let saving = DispatchGroup()
+        let address = store.addresses[0]
+        let writes = writes(of: 1)
         let saved = Mutex<Result<Void, any Error>?>(nil)
         DispatchQueue.global().async(group: saving) {
             let result = Result<Void, any Error> { try RedisLoad(address).run([RedisLoad.Batch([["SAVE"]])]) }

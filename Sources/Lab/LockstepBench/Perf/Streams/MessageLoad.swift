@@ -46,7 +46,8 @@ final class BufferedSocket: @unchecked Sendable {
 
     init(_ server: NodeAddress, patience seconds: Int = 30) throws {
         socket = try PlainSocket.connected(to: server)
-        var (limit, one) = (timeval(tv_sec: seconds, tv_usec: 0), Int32(1))
+        var limit = timeval(tv_sec: seconds, tv_usec: 0)
+        var one = Int32(1)
         setsockopt(socket.descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         setsockopt(socket.descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &one, 4)
     }
@@ -113,8 +114,10 @@ extension MessageLoad {
 
     /// Returns the acknowledged records a second, with a full window of requests on their way.
     func measureRate(seconds: Double) throws -> UInt64 {
-        let (watch, request) = (Stopwatch(), request(for: TimedValue.present))
-        var (sent, acknowledged) = (0, 0)
+        let watch = Stopwatch()
+        let request = request(for: TimedValue.present)
+        var sent = 0
+        var acknowledged = 0
         repeat {
             let count = watch.seconds < seconds ? TimedValue.window - (sent - acknowledged) : 0
             try producer.send(Array(repeatElement(request, count: count).joined()))
@@ -184,7 +187,8 @@ final class KafkaLoad: MessageLoad {
             writer.int32(1 << 20)
         }
         try consumer.send(fetch)
-        var (reader, values) = (try response(on: consumer, skipping: 22), [ArraySlice<UInt8>]())
+        var reader = try response(on: consumer, skipping: 22)
+        var values = [ArraySlice<UInt8>]()
         _ = try reader.take(24)
         while !reader.rest.isEmpty {
             offset.store(try reader.int64() + 1, ordering: .relaxed)

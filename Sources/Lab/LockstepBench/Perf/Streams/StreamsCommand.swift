@@ -41,7 +41,8 @@ struct StreamsCommand: ParsableCommand {
 
     func run() throws {
         Interruption.watch()
-        let (ours, theirs) = (try measureLockstep(), try peer.map(measureJetStream))
+        let ours = try measureLockstep()
+        let theirs = try peer.map(measureJetStream)
         var report = GoalReport()
         for system in ours + [theirs].compactMap(\.self) {
             for rank in [50, 99] { report.add("\(system.name), p\(rank) in ns", system.latency[rank]) }
@@ -72,10 +73,8 @@ struct StreamsCommand: ParsableCommand {
         _ = try members.perform(StreamsStep.follow, on: 1..<2)
         try members.perform(StreamsStep.produce, onFirst: 1)
         let collected = try members.perform(StreamsStep.collect, on: 1..<2)
-        let (quick, durable) = (
-            ports["quick"].map { NodeAddress("127.0.0.1", port: Int($0)) },
-            ports["durable"].map { NodeAddress("127.0.0.1", port: Int($0)) }
-        )
+        let quick = ports["quick"].map { NodeAddress("127.0.0.1", port: Int($0)) }
+        let durable = ports["durable"].map { NodeAddress("127.0.0.1", port: Int($0)) }
         let latency = try KafkaLoad(producingAt: quick[0], consumingAt: quick[1]).measureLatency(seconds: seconds)
         let rate = try KafkaLoad(producingAt: durable[0], consumingAt: durable[1]).measureRate(seconds: seconds)
         return [

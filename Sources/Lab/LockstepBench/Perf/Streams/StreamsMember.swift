@@ -22,18 +22,17 @@ struct StreamsMember: AsyncParsableCommand {
     func run() async throws {
         let signals = ProgramSignals.sequence(SIGUSR1)
         let node = try await member.join(regionBytes: 1 << 28, dataDirectory: "\(folder)/\(member.name)")
-        let (quick, durable) = (
-            try await node.streams("quick", options: GroupOptions()), try await node.streams("durable")
-        )
-        var (servers, ports) = ([KafkaServer](), SteppedMembers.Figures())
+        let quick = try await node.streams("quick", options: GroupOptions())
+        let durable = try await node.streams("durable")
+        var servers = [KafkaServer]()
+        var ports = SteppedMembers.Figures()
         for (name, streams) in [("quick", quick), ("durable", durable)] {
             _ = try await streams.stream(KafkaLoad.topic, of: [UInt8].self)
             servers.append(try await KafkaServer(serving: streams, on: node, PortConfiguration(listen: "127.0.0.1:0")))
             ports[name] = servers.last.map { UInt64($0.address.port) }
         }
-        let (timed, pipelined) = (
-            try await quick.stream("swift", of: [UInt8].self), try await durable.stream("swift", of: [UInt8].self)
-        )
+        let timed = try await quick.stream("swift", of: [UInt8].self)
+        let pipelined = try await durable.stream("swift", of: [UInt8].self)
         var reader: Task<[UInt64], any Error>?
         SteppedMembers.say(ports)
         for await _ in signals {
@@ -74,7 +73,9 @@ struct StreamsMember: AsyncParsableCommand {
 
     /// Returns the records a second.
     private func pipeline(to stream: RecordStream<[UInt8]>) async throws -> UInt64 {
-        let (watch, value, seconds) = (Stopwatch(), TimedValue.present, Double(milliseconds) / 1000)
+        let watch = Stopwatch()
+        let value = TimedValue.present
+        let seconds = Double(milliseconds) / 1000
         let before = try await stream.offsets()[0].upperBound
         try await withThrowingDiscardingTaskGroup { tasks in
             for _ in 0..<TimedValue.window {

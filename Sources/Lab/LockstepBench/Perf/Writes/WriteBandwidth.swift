@@ -16,8 +16,11 @@ struct WriteBandwidth {
 
     /// - Parameter start: The offset of the first slot, in the region of each member.
     init(_ words: BenchmarkWords, _ setup: WriteSetup, at start: Int) {
-        (self.words, self.setup, self.start) = (words, setup, start)
-        (slots, batch) = (UInt64(setup.slots), UInt64(setup.batch))
+        self.words = words
+        self.setup = setup
+        self.start = start
+        slots = UInt64(setup.slots)
+        batch = UInt64(setup.batch)
         peer = Peer(1 - words.memory.rank)
         other = PeerSet([peer])
     }
@@ -32,7 +35,8 @@ struct WriteBandwidth {
     // MARK: - The writer
 
     private func write(until deadline: Int64, _ part: UInt64) -> Tally {
-        let (consumed, mirror) = (words.memory.offset(of: .consumed), words.fabric.mirror(of: peer))
+        let consumed = words.memory.offset(of: .consumed)
+        let mirror = words.fabric.mirror(of: peer)
         let first = words.get(.written, of: 0)
         var tally = Tally()
         var written = first
@@ -66,7 +70,8 @@ struct WriteBandwidth {
     // MARK: - The reader
 
     private func read(_ part: UInt64) -> Tally {
-        let (writtenWord, endedWord) = (words.memory.offset(of: .written), words.memory.offset(of: .ended))
+        let writtenWord = words.memory.offset(of: .written)
+        let endedWord = words.memory.offset(of: .ended)
         let mirror = words.fabric.mirror(of: peer)
         var consumed = words.get(.consumed, of: 1)
         var tally = Tally()

@@ -15,7 +15,8 @@ struct WriteBench {
 
     /// Allocates the memory for the writes.
     init(_ node: Node, _ setup: WriteSetup) async throws {
-        (self.node, self.setup) = (node, setup)
+        self.node = node
+        self.setup = setup
         memory = try await BenchmarkMemory(node)
         let start = try node.allocate(setup.size)
         place = start..<start + setup.size
@@ -33,14 +34,17 @@ struct WriteBench {
             try await measureBandwidth()
             if round == 0 { (looking, sleeping, figures) = before }
         }
-        (figures.looking, figures.sleeping) = (Percentiles(looking), Percentiles(sleeping))
+        figures.looking = Percentiles(looking)
+        figures.sleeping = Percentiles(sleeping)
         return figures
     }
 
     private mutating func measureLatency(
         _ waiting: WriteLatency.Waiting, _ histogram: LatencyHistogram
     ) async throws -> LatencyHistogram {
-        let (part, setup, place) = (try await meeting.meet(), setup, place)
+        let part = try await meeting.meet()
+        let setup = setup
+        let place = place
         return try await node.runOnPoller(with: memory) { words, _ in
             words.startTogether(part)
             return WriteLatency(words, place, waiting)
@@ -49,7 +53,9 @@ struct WriteBench {
     }
 
     private mutating func measureBandwidth() async throws {
-        let (part, setup, ring) = (try await meeting.meet(), setup, ring)
+        let part = try await meeting.meet()
+        let setup = setup
+        let ring = ring
         let before = WriteFigures(of: node)
         let (tally, nanoseconds) = try await node.runOnPoller(with: memory) { words, _ in
             words.startTogether(part)

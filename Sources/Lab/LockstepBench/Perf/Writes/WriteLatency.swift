@@ -20,7 +20,9 @@ struct WriteLatency {
     private let mirror: Mirror
 
     init(_ words: BenchmarkWords, _ place: Range<Int>, _ waiting: Waiting) {
-        (self.words, self.place, self.waiting) = (words, place, waiting)
+        self.words = words
+        self.place = place
+        self.waiting = waiting
         let peer = Peer(1 - words.memory.rank)
         other = PeerSet([peer])
         mirror = words.fabric.mirror(of: peer)

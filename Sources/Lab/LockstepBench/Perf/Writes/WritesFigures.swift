@@ -22,7 +22,8 @@ extension WritesFigures {
         looking = Percentiles(&fields, "looking")
         sleeping = Percentiles(&fields, "sleeping")
         writes = Tally(messages: fields.take("seen"), sum: fields.take("seen-sum"))
-        (nanoseconds, peak) = (fields.take("ns"), fields.take("peak"))
+        nanoseconds = fields.take("ns")
+        peak = fields.take("peak")
         device = WriteFigures(&fields)
     }
 

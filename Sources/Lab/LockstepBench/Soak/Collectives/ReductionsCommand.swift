@@ -32,7 +32,8 @@ package struct ReductionsCommand: ParsableCommand {
     /// Returns a participant's input. The sum of such numbers depends on their order.
     static func input(of participant: UInt64, step: Int) -> [Float] {
         var random = SeededRandom(seed: participant &+ UInt64(step))
-        let (first, increment) = (Float(random.pick(-999_999...999_999)) / 7, Float(random.pick(1...999)) / 13)
+        let first = Float(random.pick(-999_999...999_999)) / 7
+        let increment = Float(random.pick(1...999)) / 13
         return (0..<[2, 5_000, 40_000, 250_000][step % 4]).map { first + Float($0) * increment }
     }
 
@@ -42,7 +43,8 @@ package struct ReductionsCommand: ParsableCommand {
 
     package func run() throws {
         Interruption.watch()
-        let (cluster, seed) = ("reductions-\(getpid())", tcp ? try PerfFabric.tcp.seed() : nil)
+        let cluster = "reductions-\(getpid())"
+        let seed = tcp ? try PerfFabric.tcp.seed() : nil
         var started = 0
         func start() throws -> ChildProcess {
             defer { started += 1 }
@@ -57,7 +59,9 @@ package struct ReductionsCommand: ParsableCommand {
         }
         var members = try (0..<Self.teamSize).map { _ in try start() }
         defer { ChildProcess.end(members, grace: .zero) }
-        var (book, nextKill, deadline) = (Book(), 3, ContinuousClock.now + PerfLimits.answer)
+        var book = Book()
+        var nextKill = 3
+        var deadline = ContinuousClock.now + PerfLimits.answer
         while book.results.count < count {
             if let signal = Interruption.signal { throw ProgramExit(signal: signal) }
             ChildProcess.wait(for: members, upTo: .milliseconds(100))
@@ -73,7 +77,9 @@ package struct ReductionsCommand: ParsableCommand {
             victim.kill()
             for line in victim.lines(until: .now + PerfLimits.leave) { book.note(line) }
             members.append(try start())
-            (nextKill, book.latestSize, deadline) = (book.results.count + 3, 0, .now + PerfLimits.answer)
+            nextKill = book.results.count + 3
+            book.latestSize = 0
+            deadline = .now + PerfLimits.answer
         }
         ChildProcess.end(members, grace: .zero)
         try book.check()

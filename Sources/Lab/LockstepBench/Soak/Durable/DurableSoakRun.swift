@@ -20,10 +20,14 @@ final class DurableSoakRun {
     private static let roundsMax = 25
 
     init(seed: UInt64, members: Int, pollers: Int, reportingTo report: DurableSoakReport) throws {
-        let (folder, names) = (try TemporaryFolder(), (0..<members).map(Fleet.name))
+        let folder = try TemporaryFolder()
+        let names = (0..<members).map(Fleet.name)
         var small: SmallFileSystem?
         do { small = try SmallFileSystem(at: "\(folder.path)/\(names[0])") } catch { report.mountFailure = "\(error)" }
-        (self.report, self.folder, self.names, self.small) = (report, folder, names, small)
+        self.report = report
+        self.folder = folder
+        self.names = names
+        self.small = small
         random = SeededRandom(seed: seed)
         report.story = ["A cluster begins with --seed \(seed)."]
         fleet = try Fleet(
@@ -99,7 +103,8 @@ final class DurableSoakRun {
         let paths = names.map { "\(folder.path)/\($0)" }
         guard try DirectoryDamage.isSurvivable(among: paths) else { return }
         if damages.isEmpty { damages = DirectoryDamage.all.shuffled(using: &random) }
-        let (damage, victim) = (damages.removeLast(), Int.random(in: names.indices, using: &random))
+        let damage = damages.removeLast()
+        let victim = Int.random(in: names.indices, using: &random)
         guard let text = try damage.apply(to: LocalDisk(paths[victim]), using: &random) else { return }
         report.story.append("In the directory of \(names[victim]), \(text).")
         report.damages += 1

@@ -15,7 +15,8 @@ struct Footprint: Equatable {
     /// and falls with the number of members has not grown. Returns nil if there are too few samples.
     static func growth(of samples: [Footprint]) -> Footprint? {
         guard samples.count >= samplesMin else { return nil }
-        let (first, last) = (samples.prefix(samples.count / 3), samples.suffix(samples.count / 3))
+        let first = samples.prefix(samples.count / 3)
+        let last = samples.suffix(samples.count / 3)
         return Footprint { resource in max(0, (last.map(resource).min() ?? 0) - (first.map(resource).max() ?? 0)) }
     }
 

@@ -10,7 +10,8 @@ struct HostLayout: Equatable {
     /// Creates the layout for a seed. Any four seeds in a row have all hosts or only some as seeds, each with and
     /// without a survivor.
     init(hosts count: Int, seed: UInt64) {
-        (hosts, clients) = (Array(0..<count), [count, count + 1])
+        hosts = Array(0..<count)
+        clients = [count, count + 1]
         seeds = seed % 2 == 0 ? hosts : Array(hosts.prefix(max(3, count / 2 + 1)))
         survivor = seed / 2 % 2 == 0 ? nil : Int(seed / 4 % UInt64(count))
     }

@@ -83,7 +83,8 @@ final class HostNetwork {
     func heal() throws { try change(to: []) }
 
     private func change(to next: [HostCut]) throws {
-        let (before, after) = (Set(cuts.flatMap(\.paths)), Set(next.flatMap(\.paths)))
+        let before = Set(cuts.flatMap(\.paths))
+        let after = Set(next.flatMap(\.paths))
         cuts = next
         let rules = before.symmetricDifference(after).map { path in
             let verb = after.contains(path) ? "add" : "delete"
@@ -101,7 +102,8 @@ final class HostNetwork {
 
     /// Returns the script that makes a machine and connects it to the router.
     private func plugging(_ machine: Int) -> String {
-        let (own, gateway) = (namespace(of: machine), "10.77.\(machine).254")
+        let own = namespace(of: machine)
+        let gateway = "10.77.\(machine).254"
         return """
             ip netns add \(own)
             echo 'link add to\(machine) type veth peer name cable netns \(own)

@@ -12,13 +12,16 @@ struct HostPlan {
     private var time = 0
 
     init(hosts: Int, kinds: [HostFault], seed: UInt64) {
-        (layout, self.kinds) = (HostLayout(hosts: hosts, seed: seed), kinds)
-        (random, running) = (SeededRandom(seed: seed), Set(layout.hosts))
+        layout = HostLayout(hosts: hosts, seed: seed)
+        self.kinds = kinds
+        random = SeededRandom(seed: seed)
+        running = Set(layout.hosts)
     }
 
     /// Draws the next wave, with at most `limit` faults.
     mutating func nextWave(limit: Int) -> HostWave {
-        (wave, time) = (HostWave(), 0)
+        wave = HostWave()
+        time = 0
         for _ in 0..<min(limit, random.pick(3...9)) {
             add(random.pick(kinds))
             // A host that comes back during the wave lets the next fault hit a join or a recovery.
@@ -49,7 +52,8 @@ struct HostPlan {
             add(.cut(cut))
             add(.mend(cut), after: random.pick(100...3000))
         case .flapping:
-            let (cut, period) = (drawCut(isOneWay: random.oneIn(3), isBridged: false), random.pick(40...250))
+            let cut = drawCut(isOneWay: random.oneIn(3), isBridged: false)
+            let period = random.pick(40...250)
             for flap in 0..<random.pick(3...6) {
                 add(.cut(cut), after: 2 * flap * period)
                 add(.mend(cut), after: (2 * flap + 1) * period)

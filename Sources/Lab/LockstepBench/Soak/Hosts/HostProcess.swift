@@ -19,7 +19,10 @@ final class HostProcess {
 
     private static let logMax = 10
 
-    init(name: String, child: ChildProcess) { (self.name, self.child) = (name, child) }
+    init(name: String, child: ChildProcess) {
+        self.name = name
+        self.child = child
+    }
 
     /// Reads the process's new output, and returns the answers and the lines of its log.
     func read() -> (answers: [JournalAnswer], lines: [String]) {

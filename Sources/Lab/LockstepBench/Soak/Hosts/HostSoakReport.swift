@@ -38,7 +38,10 @@ final class HostSoakReport {
     /// The goal for the time to the first answer, in seconds.
     private static let bound = 1.5
 
-    init(_ setup: Setup, seed: UInt64) { (self.setup, self.seed) = (setup, seed) }
+    init(_ setup: Setup, seed: UInt64) {
+        self.setup = setup
+        self.seed = seed
+    }
 
     var seconds: Double { (.now - start) / .seconds(1) }
 
@@ -52,7 +55,9 @@ final class HostSoakReport {
     }
 
     func fail(_ violation: String, details: [String], folder: String) {
-        (self.violation, self.details, self.folder) = (violation, details, folder)
+        self.violation = violation
+        self.details = details
+        self.folder = folder
     }
 
     // MARK: - Output

@@ -167,7 +167,8 @@ final class HostSoakRun {
     }
 
     private func checkReplicas() throws {
-        let (answered, members) = (history, layout.hosts.compactMap { processes[$0] })
+        let answered = history
+        let members = layout.hosts.compactMap { processes[$0] }
         for member in members { member.child.signal(SIGUSR1) }
         try wait(until: { members.allSatisfy(\.hasReported) }, or: "A member does not report its replica.")
         try history.checkOrder()

@@ -84,7 +84,8 @@ extension HostWave.Event {
     }
 
     private static func phrase(_ cut: HostCut, _ layout: HostLayout) -> String {
-        let (from, to) = (layout.names(of: cut.from), layout.names(of: cut.to))
+        let from = layout.names(of: cut.from)
+        let to = layout.names(of: cut.to)
         return cut.isOneWay ? "from \(from) to \(to)" : "between \(from) and \(to)"
     }
 }

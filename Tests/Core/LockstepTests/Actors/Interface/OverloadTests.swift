@@ -19,7 +19,10 @@ distributed actor Register {
         return texts.joined()
     }
 
-    distributed func clear() { (numbers, texts) = ([], []) }
+    distributed func clear() {
+        numbers = []
+        texts = []
+    }
 }
 
 @Suite("Overloaded methods")

@@ -104,7 +104,10 @@ private struct Cluster: Codable {
     func connect() async throws -> Client {
         var configuration = ClientConfiguration(cluster: name)
         configuration.failureTimeout = .seconds(1)
-        if setting == .betweenHosts { (configuration.seeds, configuration.security) = (seeds, .plaintext) }
+        if setting == .betweenHosts {
+            configuration.seeds = seeds
+            configuration.security = .plaintext
+        }
         return try await Client.connect(configuration)
     }
 
@@ -113,7 +116,8 @@ private struct Cluster: Codable {
         configuration.failureTimeout = .seconds(2)
         if setting == .betweenHosts {
             configuration.fabric = .tcp(.plaintext)
-            (configuration.seeds, configuration.listen) = (seeds, seeds[rank])
+            configuration.seeds = seeds
+            configuration.listen = seeds[rank]
         }
         return try await Node.join(configuration)
     }

@@ -40,15 +40,14 @@ struct ChangeFeedTests {
     @Test("A session reads only the changes addressed to it or to all")
     func sessionReadsOnlyItsOwnChanges() throws {
         let feed = ChangeFeed(kept: 10)
-        var (mine, all) = (feed.end, feed.end)
+        var mine = feed.end
+        var all = feed.end
         feed.append("a", size: 1, version: 1, for: [other])
         feed.append("b", size: 1, version: 2, for: [one, other])
         feed.append("c", size: 1, version: 3)
         feed.append("d", size: 1, version: 4, for: [])
-        let (own, every) = (
-            try (0..<3).map { _ in try read(feed, &mine, for: one) },
-            try (0..<5).map { _ in try read(feed, &all, for: nil) }
-        )
+        let own = try (0..<3).map { _ in try read(feed, &mine, for: one) }
+        let every = try (0..<5).map { _ in try read(feed, &all, for: nil) }
         #expect(own == ["2: b", "3: c", "nothing"])
         #expect(every == ["1: a", "2: b", "3: c", "4: d", "nothing"])
     }
@@ -56,7 +55,8 @@ struct ChangeFeedTests {
     @Test("A waiting reader does not lag because of changes for other sessions")
     func otherSessionsChangesCauseNoLag() throws {
         let feed = ChangeFeed(kept: 2)
-        var (position, late) = (feed.end, feed.end)
+        var position = feed.end
+        var late = feed.end
         let reply = try wait(feed, &position, for: one)
         for version in 1...5 { feed.append("x", size: 1, version: UInt64(version), for: [other]) }
         #expect(!reply.isAnswered)
@@ -102,8 +102,10 @@ struct ChangeFeedTests {
     @Test("A reader that starts before the replica has its state continues from that state")
     func earlyReaderContinuesFromTheState() throws {
         let feed = ChangeFeed(kept: 2)
-        var (position, behind) = (feed.end, ChangeFeed.Position.version(3))
-        let (reply, early) = (try wait(feed, &position, for: one), try wait(feed, &behind, for: other))
+        var position = feed.end
+        var behind = ChangeFeed.Position.version(3)
+        let reply = try wait(feed, &position, for: one)
+        let early = try wait(feed, &behind, for: other)
         feed.begin(after: .init(version: 7))
         #expect(!reply.isAnswered)
         behind = try early.outcome()

@@ -138,7 +138,8 @@ struct RebalancingTests {
                     for name in try await diary.group.status().placement.replicas { loads[name, default: 0] += 1 }
                 }
             }
-            var (made, found) = (0, 0)
+            var made = 0
+            var found = 0
             for caller in callers { caller.cancel() }
             for caller in callers { made += try await caller.value }
             for diary in new[0] { found += try await diary.all().count }

@@ -112,7 +112,8 @@ extension RendezvousMessage {
     /// Returns the message with the header of another release.
     func encoded(version: UInt16) -> [UInt8] {
         var bytes = encoded()
-        (bytes[4], bytes[5]) = (UInt8(version & 0xFF), UInt8(version >> 8))
+        bytes[4] = UInt8(version & 0xFF)
+        bytes[5] = UInt8(version >> 8)
         return bytes
     }
 }

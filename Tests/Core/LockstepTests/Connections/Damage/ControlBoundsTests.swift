@@ -51,12 +51,12 @@ struct ControlBoundsTests {
         }
         let incoming = try SimulatedSocket { _ in }
         let outgoing = FullSocket(passingTo: incoming)
-        let (sender, receiver) = (
-            Connection<ClientMessage>(outgoing, called), Connection<ClientMessage>(incoming, called)
-        )
+        let sender = Connection<ClientMessage>(outgoing, called)
+        let receiver = Connection<ClientMessage>(incoming, called)
         let long = ClientMessage.answer(
             1, ClientAnswer(version: 0, outcome: .result(Array(repeating: 7, count: 200_000))))
-        let (follower, other) = (ClientMessage.refusal(1, code: "a", sentence: ""), ClientMessage.pong)
+        let follower = ClientMessage.refusal(1, code: "a", sentence: "")
+        let other = ClientMessage.pong
         #expect([long, follower, other].allSatisfy { sender.send($0) })
         outgoing.isFull = false
         #expect(sender.flush() && sender.waitingBytes == 0)

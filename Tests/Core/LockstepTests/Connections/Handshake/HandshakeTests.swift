@@ -17,7 +17,8 @@ struct HandshakeTests {
 
     @Test("Two peers with the same key complete the handshake")
     func peersWithOneKeyCompleteTheHandshake() throws {
-        var (caller, called) = (caller(), called())
+        var caller = caller()
+        var called = called()
         let answer = try #require(try called.take(caller.greeting))
         #expect(!caller.isProven && !called.isProven)
         let proof = try #require(try caller.take(answer))
@@ -28,7 +29,8 @@ struct HandshakeTests {
 
     @Test("Both peers learn that their keys differ")
     func bothFindOutThatTheKeysDiffer() throws {
-        var (caller, called) = (caller(key: .other), called())
+        var caller = caller(key: .other)
+        var called = called()
         let answer = try #require(try called.take(caller.greeting))
         #expect(throws: ControlFlaw.otherKey) { try caller.take(answer) }
         #expect(throws: ControlFlaw.otherKey) { try called.take(.disagreement) }
@@ -37,7 +39,8 @@ struct HandshakeTests {
 
     @Test("A caller's proof made with another key is rejected")
     func aCallerThatDoesNotCareAboutTheAnswerIsFoundOut() throws {
-        var (caller, called) = (caller(key: .other), called())
+        var caller = caller(key: .other)
+        var called = called()
         _ = try called.take(caller.greeting)
         // It answers itself with its own key, and so gets a proof to show.
         var itself = self.called(key: .other)
@@ -49,7 +52,8 @@ struct HandshakeTests {
     @Test("A reflected proof is rejected")
     func reflectedProofIsRejected() throws {
         // A stranger calls a member with the member's own words, or has them said by another connection to it.
-        var (first, second) = (called(), called())
+        var first = called()
+        var second = called()
         guard case .answer(let nonce, let proof)? = try first.take(.greeting(nonce: handshakeBytes)) else {
             throw ControlFlaw.malformed("no answer")
         }
@@ -66,7 +70,8 @@ struct HandshakeTests {
 
     @Test("A proof is valid for one handshake and one address")
     func aProofIsGoodForOneHandshakeAndOnePlace() throws {
-        var (caller, called) = (caller(), called())
+        var caller = caller()
+        var called = called()
         let greeting = caller.greeting
         let answer = try #require(try called.take(greeting))
         let proof = try #require(try caller.take(answer))

@@ -47,7 +47,8 @@ struct SecretKeyTests {
             ),
         ])
     func code(key: [UInt8], message: String, code: String) {
-        let (key, message) = (SecretKey(key), Array(message.utf8))
+        let key = SecretKey(key)
+        let message = Array(message.utf8)
         var right = key.code(of: message)
         #expect(hex(right) == code)
         #expect(key.isValid(right, of: message))

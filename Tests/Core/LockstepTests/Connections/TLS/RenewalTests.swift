@@ -50,8 +50,10 @@ struct RenewalTests {
         @Test("A running node takes the files of another authority, and admits a node of that authority")
         func changesTheAuthority() async throws {
             var cluster = ClusterFixture(size: 1, seeds: NodeAddress.free(1))
-            let (former, later) = (try TestCertificates(of: cluster.name), try TestCertificates(of: cluster.name))
-            let (used, renewed) = (try former.files("a"), try later.files("a", until: 5))
+            let former = try TestCertificates(of: cluster.name)
+            let later = try TestCertificates(of: cluster.name)
+            let used = try former.files("a")
+            let renewed = try later.files("a", until: 5)
             let own = NodeCertificate.files(certificate: used.certificate, key: used.key, authority: used.authority)
             cluster.security = { name in name == "a" ? .tls(own) : later.security(name) }
             let first = try await cluster.join("a")
@@ -82,7 +84,8 @@ struct RenewalTests {
                 ports.append(try await TCPPort(at: address, .tls(expired), logger: LogLines().logger) { _ in false })
             }
             var configuration = ClientConfiguration(cluster: cluster.name)
-            (configuration.seeds, configuration.security) = (addresses, certificates.security("client"))
+            configuration.seeds = addresses
+            configuration.security = certificates.security("client")
             try await Client.connect(configuration).close()
             await node.leave()
         }

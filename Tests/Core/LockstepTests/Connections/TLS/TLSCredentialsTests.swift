@@ -64,7 +64,8 @@
 
         @Test("The key of another certificate is rejected")
         func hasAKeyOfAnotherCertificate() throws {
-            let (files, others) = (try certificates.files("a"), try certificates.files("a"))
+            let files = try certificates.files("a")
+            let others = try certificates.files("a")
             let mixed = NodeCertificate.Files(
                 certificate: files.certificate, key: others.key, authority: files.authority)
             expectObjection(to: mixed, "\(others.key) is not the key of \(files.certificate)")
@@ -73,7 +74,8 @@
         @Test("A certificate that the authority did not sign is rejected")
         func isNotSignedByTheAuthority() throws {
             let foreign = try TestCertificates()
-            let (files, others) = (try certificates.files("a"), try foreign.files("a"))
+            let files = try certificates.files("a")
+            let others = try foreign.files("a")
             let mixed = NodeCertificate.Files(
                 certificate: files.certificate, key: files.key, authority: others.authority)
             expectObjection(to: mixed, "cannot be verified with the authority in \(others.authority)")

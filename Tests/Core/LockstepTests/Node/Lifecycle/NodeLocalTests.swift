@@ -18,7 +18,8 @@ struct NodeLocalTests {
     @Test("A node-local value is created once for concurrent callers")
     func isMadeOnce() async throws {
         try await withCluster(of: 1) { nodes in
-            let (node, made) = (nodes[0], Made())
+            let node = nodes[0]
+            let made = Made()
             let values = try await withThrowingTaskGroup(of: Int.self) { group in
                 for _ in 0..<8 { group.addTask { try await node.nodeLocal { _ in await made.next() } } }
                 return try await group.reduce(into: Set<Int>()) { $0.insert($1) }

@@ -21,7 +21,9 @@ struct FoundingTests {
     }
 
     private func configure(_ configuration: inout NodeConfiguration) {
-        (configuration.fabric, configuration.seeds, configuration.expecting) = (.tcp(.plaintext), seeds, 3)
+        configuration.fabric = .tcp(.plaintext)
+        configuration.seeds = seeds
+        configuration.expecting = 3
         configuration.listen = zip(["a", "b", "c"], seeds).first { $0.0 == configuration.name }?.1 ?? "127.0.0.1:0"
     }
 
@@ -141,7 +143,8 @@ struct FoundingTests {
 
     @Test("A name that is slow to resolve delays no other name, and is looked up once at a time")
     func slowName() async throws {
-        let (loop, latch) = (MultiThreadedEventLoopGroup.singleton.next(), DispatchSemaphore(value: 0))
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let latch = DispatchSemaphore(value: 0)
         let lookups = Atomic(0)
         let slow = (0..<3).map { _ in
             NameLookup(NodeAddress("lost.invalid", port: 1), on: loop) { _ in

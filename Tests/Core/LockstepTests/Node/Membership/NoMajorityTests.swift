@@ -27,7 +27,8 @@ struct NoMajorityTests {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let acknowledged = await endOthers(of: nodes, ledgers[0])
-        let (ledger, ended) = (ledgers[0], [LockstepError.Code.outcomeUnknown, .notExecuted])
+        let ledger = ledgers[0]
+        let ended = [LockstepError.Code.outcomeUnknown, .notExecuted]
         for _ in 0..<3 {
             async let update = code { _ = try await ledger.deposit(1, to: "x") }
             async let query = code { _ = try await ledger.balance(of: "x") }
@@ -46,7 +47,8 @@ struct NoMajorityTests {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         var configuration = cluster.clientConfiguration
-        (configuration.callTimeout, configuration.failureTimeout) = (.seconds(30), .seconds(1))
+        configuration.callTimeout = .seconds(30)
+        configuration.failureTimeout = .seconds(1)
         let client = try await Client.connect(configuration)
         let ledger = try await client.group(Ledger.self, "ledger")
         _ = await endOthers(of: nodes, ledgers[0])

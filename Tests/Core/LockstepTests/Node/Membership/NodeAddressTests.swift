@@ -48,7 +48,10 @@ struct NetworkConfigurationTests {
     func needsADeviceForRDMA() async {
         let error = await refusal { $0.fabric = .verbs(.plaintext) }
         #expect(error?.message.contains("Install rdma-core") == true)
-        await expectRefusal { ($0.fabric, $0.listen) = (.verbs(.plaintext), nil) }
+        await expectRefusal {
+            $0.fabric = .verbs(.plaintext)
+            $0.listen = nil
+        }
     }
 
     @Test("The shared-memory fabric rejects network addresses")

@@ -127,7 +127,8 @@ private struct Child {
 
     /// Returns how many deposits were acknowledged, and of how many the outcome is unknown.
     func depositUntilExcluded() async throws -> (acknowledged: Int, unknown: Int) {
-        var (acknowledged, unknown) = (0, 0)
+        var acknowledged = 0
+        var unknown = 0
         while true {
             do {
                 _ = try await ledger.deposit(1, to: "c")

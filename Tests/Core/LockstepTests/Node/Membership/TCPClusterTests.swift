@@ -24,7 +24,8 @@ struct TCPClusterTests {
         let nodes = try await cluster.found()
         let flags = (0..<Int32(4096)).filter { descriptor in
             [getsockname, getpeername].contains { name in
-                var (address, size) = (sockaddr(), socklen_t(MemoryLayout<sockaddr>.size))
+                var address = sockaddr()
+                var size = socklen_t(MemoryLayout<sockaddr>.size)
                 guard name(descriptor, &address, &size) == 0, address.sa_family == AF_INET else { return false }
                 let port = unsafeBitCast(address, to: sockaddr_in.self).sin_port.bigEndian
                 return cluster.seeds.contains { $0.port == port }

@@ -12,7 +12,8 @@ struct UnreachedMemberTests {
     func viewBeginsBeforeItEnds() async throws {
         var configuration = ClusterFixture(size: 1).configuration("a")
         configuration.failureTimeout = .milliseconds(100)
-        let (own, other) = (try NodeResources(configuration), try NodeResources(configuration))
+        let own = try NodeResources(configuration)
+        let other = try NodeResources(configuration)
         let size = configuration.regionBytes
         let members = ["a", "b", "c"].enumerated().map { place, name in
             MemberRecord(

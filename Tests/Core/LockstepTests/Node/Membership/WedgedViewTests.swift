@@ -13,7 +13,9 @@ struct WedgedViewTests {
     @Test("A group that becomes complete in a wedged view starts in the next view")
     func aGroupThatIsCompleteNowBeginsInTheNextView() async throws {
         let nodes = try await cluster.found()
-        let (a, b, c) = (nodes[0], nodes[1], nodes[2])
+        let a = nodes[0]
+        let b = nodes[1]
+        let c = nodes[2]
         let (group, hosting) = try await completeAtTheWedge(a, b, heldUp: c)
         try await wait(on: b) { $0.catalogue.state.missing(in: group, of: $0.view).isEmpty }
         let hasBegun = try await onPoller(of: b) { loop in
@@ -80,7 +82,8 @@ struct WedgedViewTests {
 
     /// Where the catalogue's order stands when two members have nothing more to say.
     private func settledPosition(of a: Node, _ b: Node) async throws -> UInt64 {
-        var (before, same) = ([UInt64](), 0)
+        var before = [UInt64]()
+        var same = 0
         while true {
             let now = [try await received(by: a), try await received(by: b)]
             same = now == before && now[0] == now[1] ? same + 1 : 0

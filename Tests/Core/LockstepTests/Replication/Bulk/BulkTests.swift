@@ -59,7 +59,8 @@ struct BulkTests {
             var options = GroupOptions()
             options.execution = execution
             let handles = try await hostEverywhere("blobs", on: nodes, options: options) { Blobs(actorSystem: $0) }
-            var (digests, kept) = ([UInt64](), [Blob]())
+            var digests = [UInt64]()
+            var kept = [Blob]()
             for seed in 0..<30 {
                 let bytes = Blob.pattern(1_000_000 + seed, seed)
                 digests.append(try await handles[0].read("", handles[0].makeBlob(bytes), keeping: seed % 10 == 0))
@@ -110,7 +111,8 @@ struct BulkTests {
         try await withCluster(of: 1) { nodes in
             let blobs = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }[0]
             let bytes = Blob.pattern(1_000_000, 1)
-            var (blob, list) = (try blobs.makeBlob(bytes), CallList())
+            let blob = try blobs.makeBlob(bytes)
+            var list = CallList()
             #expect(throws: LockstepError.self) {
                 try list.append(1) {
                     try $0.add(blob)
@@ -130,7 +132,8 @@ struct BulkTests {
     func turns() async throws {
         try await withTestCluster(of: 3) { cluster in
             let blobs = try await cluster.host("blobs") { Blobs(actorSystem: $0) }["a"]
-            let (long, short) = (try blobs.group.makeBlob(count: 200_000_000) { _ in }, Blob.pattern(300_000, 1))
+            let long = try blobs.group.makeBlob(count: 200_000_000) { _ in }
+            let short = Blob.pattern(300_000, 1)
             let call = Task.immediate { try await blobs.read("", long, keeping: false) }
             try await blobs.read(short)
             call.cancel()
@@ -145,7 +148,8 @@ struct BulkTests {
         try await withCluster(of: 2) { nodes in
             let handles = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
             let inputs = (0..<5).map { Blob(Blob.pattern($0 % 2 == 0 ? 1_000_000 : 10, $0)) }
-            let (digests, isDone) = (inputs.map(\.digest), PendingReply())
+            let digests = inputs.map(\.digest)
+            let isDone = PendingReply()
             let sending = Task {
                 var calls: [Call<UInt64>] = []
                 while !isDone.isAnswered {

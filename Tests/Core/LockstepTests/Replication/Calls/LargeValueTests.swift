@@ -87,9 +87,8 @@ struct LargeValueTests {
     @Test("An argument and a result of 100 MB need no setting, on a member or in a client")
     func hundredMegabytes() async throws {
         try await withCluster(of: 2) { nodes in
-            let (vaults, large) = (
-                try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }, value(100_000_000)
-            )
+            let vaults = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }
+            let large = value(100_000_000)
             try await vaults[0].put(large)
             try await withClient(of: nodes[0]) { client throws in #expect(try await client.put(large) == large) }
             #expect(try await vaults[1].has(large))
@@ -99,9 +98,8 @@ struct LargeValueTests {
     @Test("Calls to one member and to all members carry long arguments and results")
     func members() async throws {
         try await withCluster(of: 3) { nodes in
-            let (vaults, large) = (
-                try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }, value(3_000_000)
-            )
+            let vaults = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }
+            let large = value(3_000_000)
             #expect(try await vaults[0].all.put(large).allSatisfy { try $0.value.isEmpty })
             try await withClient(of: nodes[0]) { client throws in
                 for vault in [vaults[1], client] {
@@ -152,7 +150,13 @@ struct LargeValueTests {
 
     @Test("Small calls and other long calls run between the parts of a call")
     func interleaving() async throws {
-        try await withCluster(of: 2, configure: { ($0.ringBytes, $0.bufferPoolBytes) = (4096, 0) }) { nodes in
+        try await withCluster(
+            of: 2,
+            configure: {
+                $0.ringBytes = 4096
+                $0.bufferPoolBytes = 0
+            }
+        ) { nodes in
             let vault = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }[0]
             let long = Task { try await vault.put(value(50_000_000)) }
             while try await partBytes(of: vault) == 0 {}
@@ -182,10 +186,10 @@ struct LargeValueTests {
     func acrossSnapshot() async throws {
         try await withTestCluster(of: 1, durable: true, configure: { $0.ringBytes = 4096 }) { cluster in
             var options = GroupOptions(durability: .everyMember)
-            (options.snapshots.logBytes, options.snapshots.retention) = (100_000, .everything)
-            let (vault, large) = (
-                try await cluster.host("vault", options: options) { Vault(actorSystem: $0) }, value(1_000_000)
-            )
+            options.snapshots.logBytes = 100_000
+            options.snapshots.retention = .everything
+            let vault = try await cluster.host("vault", options: options) { Vault(actorSystem: $0) }
+            let large = value(1_000_000)
             try await vault["a"].put(large)
             let reader = try LogStore.open(LocalDisk(#require(try cluster["a"].configuration.dataDirectory)), .read)
                 .reader(of: "vault")

@@ -69,7 +69,8 @@ struct DedicatedThreadTests {
 
     @Test("A full backlog signals once when it has room again")
     func isFullAtItsBoundAndTellsWhenThereIsRoomAgain() async throws {
-        let (latch, positions) = (Latch.named(#function), Positions())
+        let latch = Latch.named(#function)
+        let positions = Positions()
         let thread = try makeThread(latch, positions, backlogMax: 300)
         thread.put(message(0, 36))
         await latch.waitForArrivals(1)
@@ -88,7 +89,8 @@ struct DedicatedThreadTests {
 
     @Test("An ended thread drops its backlog and still answers inspections")
     func endedThreadDropsItsBacklog() async throws {
-        let (latch, positions) = (Latch.named(#function), Positions())
+        let latch = Latch.named(#function)
+        let positions = Positions()
         let thread = try makeThread(latch, positions, backlogMax: 300)
         for position in 0..<3 { thread.put(message(UInt64(position), 0)) }
         await latch.waitForArrivals(1)

@@ -31,7 +31,8 @@ struct HistoryTests {
     func newCluster(execution: GroupOptions.Execution) async throws {
         var options = GroupOptions()
         options.execution = execution
-        var (effects, drawn) = (Set<String>(), Set<UniqueID>())
+        var effects = Set<String>()
+        var drawn = Set<UniqueID>()
         for _ in 0..<2 {
             try await withCluster(of: 1) { nodes in
                 effects.insert("\(try await hostTill(on: nodes[0], options).0.sendReceipt(1))")
@@ -136,7 +137,8 @@ struct HistoryTests {
         let seeds = NodeAddress.free(3)
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc") { configuration in
-                (configuration.fabric, configuration.seeds) = (.tcp(.plaintext), seeds)
+                configuration.fabric = .tcp(.plaintext)
+                configuration.seeds = seeds
                 configuration.listen = zip(["a", "b", "c"], seeds).first { $0.0 == configuration.name }?.1
             }
             let survivor = try await hostSeats(on: nodes)
@@ -183,7 +185,9 @@ extension DurableCluster {
     /// Connects a client whose sessions never end by silence, and which sends no regular keep-alive within a test.
     fileprivate func connect(seeds: [NodeAddress] = []) async throws -> Client {
         var client = ClientConfiguration(cluster: name)
-        (client.key, client.seeds, client.security) = (configuration(of: "a", expecting: 1).key, seeds, .plaintext)
+        client.key = configuration(of: "a", expecting: 1).key
+        client.seeds = seeds
+        client.security = .plaintext
         client.sessionTimeout = .seconds(3600)
         return try await Client.connect(client)
     }

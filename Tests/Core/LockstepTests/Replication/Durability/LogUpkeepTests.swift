@@ -165,9 +165,8 @@ struct LogUpkeepTests {
             let error = await #expect(throws: LockstepError.self) { try await second.within(.milliseconds(20)).count() }
             #expect(error?.message.contains(/still loading the group from its disk: \d+ %/) == true)
             var configuration = ClientConfiguration(cluster: cluster.name)
-            (configuration.key, configuration.callTimeout) = (
-                cluster.configuration(of: "a", expecting: 1).key, .seconds(1)
-            )
+            configuration.key = cluster.configuration(of: "a", expecting: 1).key
+            configuration.callTimeout = .seconds(1)
             let client = try await Client.connect(configuration)
             let refusal = await #expect(throws: LockstepError.self) {
                 try await client.group(Turnstile.self, "turnstile")

@@ -208,7 +208,10 @@ struct RecoveryTests {
         try await DurableCluster.with { cluster in
             func start(_ names: String) async throws -> [Diary.Handle] {
                 let nodes = try await cluster.start(names) {
-                    ($0.fabric, $0.seeds, $0.expecting, $0.rejoin) = (.tcp(.plaintext), seeds, 3, .automatically)
+                    $0.fabric = .tcp(.plaintext)
+                    $0.seeds = seeds
+                    $0.expecting = 3
+                    $0.rejoin = .automatically
                     $0.listen = seeds[["a", "b", "c"].firstIndex(of: $0.name) ?? 0]
                 }
                 return try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {

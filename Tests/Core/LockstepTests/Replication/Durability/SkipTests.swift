@@ -52,7 +52,8 @@ struct SkipTests {
     func lapses() {
         func offer(endingIn term: UInt64, _ skips: LogSkips = LogSkips()) -> LogOffer {
             var end = LogPosition()
-            (end.term, end.index) = (term, 10)
+            end.term = term
+            end.index = 10
             return LogOffer(vote: Vote(), end: end, isDamaged: false, acceptsLoss: false, skips: skips)
         }
         let asking = offer(endingIn: 1, LogSkips([LogEntryID(term: 1, index: 5)], term: 2))

@@ -127,7 +127,10 @@ struct VoterTests {
     func witness(hasBegun: Bool) async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abw") {
-                if $0.name == "w" { ($0.role, $0.dataDirectory) = (.witness, nil) }
+                if $0.name == "w" {
+                    $0.role = .witness
+                    $0.dataDirectory = nil
+                }
             }
             if !hasBegun { await cluster.crash("b") }
             let diary = try await hostDiary(on: nodes.prefix(hasBegun ? 2 : 1))[0]
@@ -193,7 +196,9 @@ struct VoterTests {
         try await DurableCluster.with { cluster in
             try await cluster.startDiary(on: "abc")[0].add(0)
             await cluster.crash()
-            let (files, own, copy) = (FileManager.default, cluster.directory(of: "a"), cluster.directory(of: "copy"))
+            let files = FileManager.default
+            let own = cluster.directory(of: "a")
+            let copy = cluster.directory(of: "copy")
             try files.copyItem(atPath: own, toPath: copy)
             try await cluster.startDiary(on: "ac")[0].add(1)
             await cluster.crash()
@@ -248,7 +253,9 @@ struct VoterTests {
             func revision() throws -> UInt8 {
                 try Data(contentsOf: URL(filePath: "\(cluster.directory(of: "b"))/manifest-a"))[24]
             }
-            let (own, other, groups) = (try await open("a"), try await open("b"), (0..<40).map { "g\($0)" })
+            let own = try await open("a")
+            let other = try await open("b")
+            let groups = (0..<40).map { "g\($0)" }
             try other.store.apply(groups.map { ($0, { @Sendable _ in }) })
             let before = try revision()
             let recorded = Mutex(0)
@@ -282,7 +289,9 @@ struct VoterTests {
         let addresses = NodeAddress.free(2)
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("ab") {
-                ($0.fabric, $0.seeds, $0.listen) = (.tcp(.plaintext), [addresses[0]], addresses[$0.name == "a" ? 0 : 1])
+                $0.listen = addresses[$0.name == "a" ? 0 : 1]
+                $0.fabric = .tcp(.plaintext)
+                $0.seeds = [addresses[0]]
             }
             try await hostDiary(on: nodes)[0].add(0)
             let address = StatusAddress(cluster: cluster.name, node: "a")

@@ -34,7 +34,8 @@ struct LimitTests {
             options.allowedAtMemoryLimit = ["withdraw"]
             _ = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
             var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
-            (configuration.key, configuration.callTimeout) = (nodes[0].configuration.key, .seconds(3600))
+            configuration.key = nodes[0].configuration.key
+            configuration.callTimeout = .seconds(3600)
             let client = try await Client.connect(configuration)
             let ledger = try await client.group(Ledger.self, "ledger")
             _ = try await ledger.deposit(5, to: "x")

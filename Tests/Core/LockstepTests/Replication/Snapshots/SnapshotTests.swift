@@ -143,7 +143,8 @@ struct SnapshotTests {
             { Archive(actorSystem: $0) }, { Archive(shelves: 4, actorSystem: $0) }
         ) { full, other in
             _ = await full.whenLocal { $0.fill(2) }
-            let (snapshot, hash) = (try await full.snapshot(), try await other.stateHash())
+            let snapshot = try await full.snapshot()
+            let hash = try await other.stateHash()
             let error = await #expect(throws: LockstepError.self) { try await other.restore(snapshot) }
             #expect(error?.message.contains("\"shelves\"") == true)
             #expect(try await other.stateHash() == hash)

@@ -21,7 +21,8 @@ private final class Wire: Sendable {
             box.incoming.withLock(\.self)?.put(chunk)
         }
         taken = Mutex(outgoing)
-        let (block, slots) = (outgoing.block, outgoing.block == nil ? nil : outgoing.slots)
+        let block = outgoing.block
+        let slots = outgoing.block == nil ? nil : outgoing.slots
         let mapped = try block.map { try SharedMemoryBlock(mapping: try #require($0.descriptor), size: $0.size) }
         incoming = IncomingState(in: mapped, slots) { [outgoing] progress in
             switch progress {

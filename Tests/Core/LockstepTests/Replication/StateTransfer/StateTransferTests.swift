@@ -35,7 +35,10 @@ struct Reluctant: Codable, Sendable {
         try container.encode(latch)
     }
 
-    init(latch: String? = nil, refuses: Bool = false) { (self.latch, self.refuses) = (latch, refuses) }
+    init(latch: String? = nil, refuses: Bool = false) {
+        self.latch = latch
+        self.refuses = refuses
+    }
 
     init(from decoder: any Decoder) throws {
         latch = try decoder.singleValueContainer().decode(String?.self)

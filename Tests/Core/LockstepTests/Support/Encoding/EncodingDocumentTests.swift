@@ -47,7 +47,8 @@ extension EncodingTests {
 
         static func example<T: Codable & Equatable & Sendable>(_ name: String, _ value: T) -> Example {
             Example(name: name) { bytes in
-                let (encoded, decoded) = (try encode(value), try decode(T.self, from: bytes))
+                let encoded = try encode(value)
+                let decoded = try decode(T.self, from: bytes)
                 #expect(encoded == bytes, "\(name)")
                 #expect(decoded == value, "\(name)")
             }

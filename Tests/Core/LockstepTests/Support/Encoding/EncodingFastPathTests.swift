@@ -31,7 +31,10 @@ extension EncodingTests {
         var x: Int
         var y: Double
 
-        init(x: Int, y: Double) { (self.x, self.y) = (x, y) }
+        init(x: Int, y: Double) {
+            self.x = x
+            self.y = y
+        }
 
         func write(to writer: inout WireWriter) throws {
             try writer.writeFields(2) { writer in

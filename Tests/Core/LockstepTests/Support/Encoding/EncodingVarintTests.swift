@@ -17,7 +17,8 @@ extension EncodingTests {
 
         /// Seven bits a byte, from the lowest on.
         private static func bytes(of value: UInt64) -> [UInt8] {
-            var (bytes, rest) = ([UInt8](), value)
+            var bytes = [UInt8]()
+            var rest = value
             while rest > 0x7F {
                 bytes.append(UInt8(rest & 0x7F) | 0x80)
                 rest >>= 7

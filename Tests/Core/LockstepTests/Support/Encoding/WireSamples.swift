@@ -17,7 +17,8 @@ enum WireSamples {
         let version: UInt8
         var price = 1.5, `default` = "x"
         var x, y: Int
-        var (left, right) = (true, Int8(-1))
+        var left = true
+        var right = Int8(-1)
         /// Of a type that is nested beside this one, and has no fast path.
         var place: Place
         var places: [Place?] { didSet { changes += 1 } }
@@ -30,8 +31,16 @@ enum WireSamples {
         var sum: Int { x + y }
 
         init(_ identifier: Int, note: String? = nil, level: Level? = nil, nested: Int?? = nil) {
-            (self.identifier, self.note, self.level, self.nested) = (identifier, note, level, nested)
-            (discount, version, x, y, place, places) = (nil, 2, 3, 400, Place(), [nil, Place(shelf: 300)])
+            self.identifier = identifier
+            self.note = note
+            self.level = level
+            self.nested = nested
+            discount = nil
+            version = 2
+            x = 3
+            y = 400
+            place = Place()
+            places = [nil, Place(shelf: 300)]
             tags = ["a": [1, 2], "": []]
         }
     }
@@ -63,7 +72,10 @@ enum WireSamples {
         public var more: [Value]?
 
         /// Makes a box.
-        public init(value: Value, more: [Value]? = nil) { (self.value, self.more) = (value, more) }
+        public init(value: Value, more: [Value]? = nil) {
+            self.value = value
+            self.more = more
+        }
     }
 
     @Wire

@@ -60,7 +60,8 @@ private enum New {
 struct MixedBuildTests {
     @Test("An update runs only when every member can decode it", arguments: [nil] + CanarySetting.allCases)
     func undecodableUpdate(setting: CanarySetting?) async throws {
-        var (cluster, options) = ((setting ?? .oneHost).cluster, setting?.options ?? GroupOptions())
+        var cluster = (setting ?? .oneHost).cluster
+        var options = setting?.options ?? GroupOptions()
         cluster.pollers = { _ in .count(2) }
         options.poller = 1
         let nodes = try await cluster.found()

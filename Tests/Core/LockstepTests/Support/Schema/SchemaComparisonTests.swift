@@ -166,7 +166,8 @@ struct SchemaComparisonTests {
 
     @Test("Property types and error types are compared too")
     func ofPropertiesAndErrorsDifferToo() {
-        var (one, other) = (SchemaBuilder(Int.self), SchemaBuilder(Int.self))
+        var one = SchemaBuilder(Int.self)
+        var other = SchemaBuilder(Int.self)
         one.add(1, "f()", taking: [], returning: Void.self, throwing: First.Note.self)
         other.add(1, "f()", taking: [], returning: Void.self, throwing: Second.Longer.self)
         let words = one.schema.difference(from: other.schema, here: "a", there: "b")

@@ -32,7 +32,10 @@ private final class ScriptedFabric: Fabric {
     }
 
     init(_ own: SharedMemoryRegion, peer: SharedMemoryRegion, poller: Poller, log: Log) {
-        (self.own, self.peer, self.poller, self.log) = (own, peer, poller, log)
+        self.own = own
+        self.peer = peer
+        self.poller = poller
+        self.log = log
     }
 
     var region: Region { own.region }

@@ -24,7 +24,8 @@ struct ReadySetTests {
     @Test("A ready set returns the descriptors that are readable")
     func namesThoseThatHaveSomething() throws {
         let set = try ReadySet()
-        let (first, second) = (try Pipe(), try Pipe())
+        let first = try Pipe()
+        let second = try Pipe()
         #expect(set.watch(first.watched, as: 1) && set.watch(second.watched, as: 2))
         #expect(set.wait(until: now).isEmpty)
         second.wake.wake()
@@ -38,7 +39,8 @@ struct ReadySetTests {
     @Test("A ready set ignores a replaced or removed descriptor")
     func forgetsThoseOfWhichNothingIsWanted() throws {
         let set = try ReadySet()
-        let (first, second) = (try Pipe(), try Pipe())
+        let first = try Pipe()
+        let second = try Pipe()
         first.wake.wake()
         second.wake.wake()
         #expect(set.watch(first.watched, as: 1))

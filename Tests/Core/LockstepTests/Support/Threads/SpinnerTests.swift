@@ -13,7 +13,8 @@ struct SpinnerTests {
             let mayTurn = spinner.mayTurnAgain()
             #expect(!mayTurn)
         }
-        let (core, parkLimit) = (spinner.core, spinner.parkLimit)
+        let core = spinner.core
+        let parkLimit = spinner.parkLimit
         #expect(core == nil && parkLimit == nil)
     }
 
@@ -24,7 +25,8 @@ struct SpinnerTests {
             spinner.noteWork()
             var turns = 0
             while spinner.mayTurnAgain(), spinner.core == nil { turns += 1 }
-            let (core, parkLimit) = (spinner.core, spinner.parkLimit)
+            let core = spinner.core
+            let parkLimit = spinner.parkLimit
             #expect(turns <= YieldPolicy.yieldsMax)
             #expect((core == nil) == (parkLimit == nil))
         }
@@ -39,7 +41,8 @@ struct SpinnerTests {
         #expect(CoreSet.ofThisThread == cores)
         spinner.release()
         #expect(CoreSet.ofThisThread == cores)
-        let (core, parkLimit) = (spinner.core, spinner.parkLimit)
+        let core = spinner.core
+        let parkLimit = spinner.parkLimit
         #expect(core == nil && parkLimit == nil)
     }
 
@@ -87,7 +90,8 @@ struct SpinnerTests {
             spinner.noteWork()
             var count = 0
             while spinner.mayTurnAgain() { count += 1 }
-            let (answer, core) = (count, spinner.core)
+            let answer = count
+            let core = spinner.core
             turns.withLock { $0 = core == nil ? answer : .max }
         }
         thread.finish()

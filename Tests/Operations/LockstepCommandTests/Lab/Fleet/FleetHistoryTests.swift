@@ -33,7 +33,8 @@ struct FleetHistoryTests {
             put value: UInt64 = 0,
             replacing version: UInt64 = 0, from began: UInt64
         ) {
-            (self.client, self.began) = (client, began)
+            self.client = client
+            self.began = began
             call = FleetCall(
                 part: part, action: action, name: 1, argument: argument, value: value, version: version)
         }
@@ -68,7 +69,8 @@ struct FleetHistoryTests {
     private func hold(
         _ part: FleetCall.Part = .lock, _ permits: UInt64 = 1, token: UInt64, _ time: ClosedRange<UInt64>
     ) -> [Step] {
-        let (start, end) = (time.lowerBound, time.upperBound)
+        let start = time.lowerBound
+        let end = time.upperBound
         return [
             Step(0, part, .acquire, permits, gives: token, at: start...start + 1),
             Step(0, part, .release, at: end - 1...end),
@@ -154,7 +156,9 @@ struct FleetHistoryTests {
 
     @Test("The history check detects an early entry to or exit from a double barrier")
     func earlyDoubleBarrierPassIsDetected() {
-        let (first, second, third) = (visit(1, 4, 6, 8), visit(2, 5, 6, 9), visit(3, 6, 7, 10))
+        let first = visit(1, 4, 6, 8)
+        let second = visit(2, 5, 6, 9)
+        let third = visit(3, 6, 7, 10)
         #expect(flaw(first, second, third) == nil)
         #expect(flaw(first, second) != nil, "only two had come")
         #expect(flaw(first, second, visit(5, 6, 7, 10)) != nil, "the third came later")

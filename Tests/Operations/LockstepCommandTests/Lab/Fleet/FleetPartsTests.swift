@@ -55,7 +55,8 @@ struct FleetAccountTests {
 
     @Test("The fleet account keeps each caller's latest results, which depend on earlier updates")
     func resultsTellTheirPlace() {
-        var (one, other) = (FleetAccount(), FleetAccount())
+        var one = FleetAccount()
+        var other = FleetAccount()
         let results = (1...20).map { one.note($0, attempt: 1, of: 7) }
         #expect(one.callers[7]?.lastResults.map(\.result) == results.suffix(FleetAccount.resultsKept))
         _ = other.note(1, attempt: 1, of: 8)
@@ -94,7 +95,8 @@ struct FleetVerdictTests {
 
     @Test("A result that differs from the replica's counts as wrong")
     func aWrongResultIsSeen() {
-        let (last, later) = (FleetUpdate(caller: 1, sequence: 5), FleetUpdate(caller: 1, sequence: 6))
+        let last = FleetUpdate(caller: 1, sequence: 5)
+        let later = FleetUpdate(caller: 1, sequence: 6)
         let replica = FleetVerdict.Replica(name: "m", sequences: [1: 6], results: [last: 70, later: 80])
         #expect(FleetVerdict([replica], acknowledged: [(1, 5)], told: [last: 70]).isGood)
         let verdict = FleetVerdict([replica], acknowledged: [(1, 5)], told: [last: 71])
@@ -128,7 +130,8 @@ struct FleetEffectsTests {
 
     @Test("Two different effects with the same version are a flaw")
     func twoOfOneVersionAreWrong() {
-        var (one, other) = (FleetEffects(), FleetEffects())
+        var one = FleetEffects()
+        var other = FleetEffects()
         one.note(update, version: 7)
         other.note(FleetUpdate(caller: 4, sequence: update.sequence), version: 7)
         one.add(other)

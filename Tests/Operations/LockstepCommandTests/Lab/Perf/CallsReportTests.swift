@@ -18,8 +18,10 @@ struct CallsReportTests {
                 figures.round = UInt64(round)
                 figures.sent = number == 0 ? Tally(messages: 500, sum: 7) : Tally()
                 figures.received = Tally(messages: 500, sum: 7)
-                (figures.nanoseconds, figures.processorNanoseconds) = (1_000_000, 500_000)
-                (figures.ring, figures.ringNanoseconds) = (Tally(messages: 1_000, sum: 77), 1_000_000)
+                figures.nanoseconds = 1_000_000
+                figures.processorNanoseconds = 500_000
+                figures.ring = Tally(messages: 1_000, sum: 77)
+                figures.ringNanoseconds = 1_000_000
                 figures.state = 3
                 return PerfMessage.round(figures)
             }

@@ -18,14 +18,16 @@ struct FabricReportTests {
         figures.looking = Percentiles(count: 9, p50: 1, p99: 2, p999: 3, max: 4)
         figures.sleeping = Percentiles(count: 8, p50: 5, p99: 6, p999: 7, max: 8)
         figures.writes = Tally(messages: 2000, sum: 77)
-        (figures.nanoseconds, figures.peak) = (1_000_000, 3_000_000_000)
+        figures.nanoseconds = 1_000_000
+        figures.peak = 3_000_000_000
         figures.device = WriteFigures(requests: 2500, doorbells: 500, completions: 20)
         return figures
     }
 
     private var reader: WritesFigures {
         var figures = WritesFigures()
-        (figures.rank, figures.writes) = (1, writer.writes)
+        figures.writes = writer.writes
+        figures.rank = 1
         return figures
     }
 
