@@ -314,10 +314,7 @@ let package = Package(
                 "LockstepKafka", "LockstepLog", "LockstepMirror", "LockstepMonitoring", "LockstepNetwork",
                 "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams", "LockstepTesting",
                 .argumentParser, .deque, .logging,
-            ],
-            resources: ["Files/files.py", "Mirror/mirror.py", "Pipelines/pipelines.py", "Python/measure.py"].map {
-                .embedInCode("Perf/\($0)")
-            }),
+            ]),
         .program(
             "Lab/LockstepLab",
             [

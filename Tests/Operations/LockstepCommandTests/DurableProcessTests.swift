@@ -34,10 +34,11 @@ struct DurableProcessTests {
     @Test("`perf durable` reports every figure")
     func perfReportsEveryFigure() async throws {
         let run = try await CommandRun(
-            "perf", "durable", "--seconds", "0.02", "--missed", "1000", "--megabytes", "1", "--no-peers", "--json")
+            "perf", "durable", "--seconds", "0.02", "--missed", "1000", "--megabytes", "1", "--json")
         #expect(run.status == .code(0), "\(run.text)")
-        #expect(run.text.contains(#""missed":1000,"#) && run.text.contains(#""peers":[]"#), "\(run.text)")
-        #expect(!run.text.contains(":0,"), "\(run.text)")
+        #expect(run.text.contains(/updates missed":1000[,}]/), "\(run.text)")
+        #expect(run.text.ranges(of: #""met":"#).count == 5, "\(run.text)")
+        #expect(!run.text.contains(/:0[,}]/), "\(run.text)")
     }
 
     @Test("`perf state` reports every figure and goal")
@@ -45,26 +46,6 @@ struct DurableProcessTests {
         let run = try await CommandRun("perf", "state", "--accounts", "2000", "--json")
         #expect(run.status == .code(0) && !run.text.contains(":0,"), "\(run.text)")
         #expect(run.text.ranges(of: #""met":"#).count == 7, "\(run.text)")
-    }
-
-    @Test("The durable report fails if a figure is missing")
-    func reportNeedsItsFigures() throws {
-        var report = DurableReport()
-        report.rate = 600
-        report.memoryRate = 1200
-        #expect(throws: (any Error).self) { try report.checkGoalsHaveFigures() }
-        #expect(try report.json.line().hasMembers(#""ratioToMemory":0.500"#))
-    }
-
-    @Test("An update that a peer refuses is not counted")
-    func refusedUpdatesAreErrors() throws {
-        var etcd = EtcdPeer()
-        var zooKeeper = ZooKeeperPeer()
-        let trailersOnly: ArraySlice<UInt8> = [0, 0, 0, 1, 5, 0, 0, 0, 1]
-        #expect(throws: ProgramFailure.self) { try etcd.receiveFrame(trailersOnly) }
-        _ = try zooKeeper.receiveFrame([0, 0, 0, 0])
-        let systemError: [UInt8] = [0, 0, 0, 16] + repeatElement(0xFF, count: 16)
-        #expect(throws: ProgramFailure.self) { try zooKeeper.receiveFrame(systemError[...]) }
     }
 
     @Test(

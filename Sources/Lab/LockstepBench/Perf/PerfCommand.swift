@@ -9,8 +9,8 @@ package struct PerfCommand: ParsableCommand {
         subcommands: [
             FabricCommand.self, MulticastCommand.self, CallsCommand.self, FailoverCommand.self, TransferCommand.self,
             CoordinationCommand.self, DurableCommand.self, StateCommand.self, ShardsCommand.self,
-            BulkCommand.self, CollectivesCommand.self, StorePerfCommand.self, StreamsCommand.self, StreamsMember.self,
-            PythonCommand.self, PipelinesCommand.self, FilesCommand.self, MirrorPerfCommand.self, MirrorMember.self,
+            BulkCommand.self, CollectivesCommand.self, StreamsCommand.self, StreamsMember.self,
+            MirrorMember.self,
             ByzantineCommand.self, HostingCommand.self,
             BulkMember.self, GalleryMember.self,
             IdleCommand.self, FabricMember.self, MulticastMember.self, CallsMember.self, TransferMember.self,

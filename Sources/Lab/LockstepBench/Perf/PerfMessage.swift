@@ -7,7 +7,6 @@ enum PerfMessage: MemberMessage {
     case limits(LimitFigures)
     case idle(IdleFigures)
     case transfer(TransferFigures)
-    case coordination(CoordinationFigures)
     case writes(WritesFigures)
 
     static let mark = "#lockstep-perf"
@@ -18,7 +17,6 @@ enum PerfMessage: MemberMessage {
         case "limits": self = .limits(LimitFigures(&fields))
         case "idle": self = .idle(IdleFigures(&fields))
         case "transfer": self = .transfer(TransferFigures(&fields))
-        case "coordination": self = .coordination(CoordinationFigures(&fields))
         case "writes": self = .writes(WritesFigures(&fields))
         default: return nil
         }
@@ -30,7 +28,6 @@ enum PerfMessage: MemberMessage {
         case .limits(let figures): ("limits", figures.fields)
         case .idle(let figures): ("idle", figures.fields)
         case .transfer(let figures): ("transfer", figures.fields)
-        case .coordination(let figures): ("coordination", figures.fields)
         case .writes(let figures): ("writes", figures.fields)
         }
     }
@@ -40,7 +37,7 @@ enum PerfMessage: MemberMessage {
         switch self {
         case .round: true
         case .transfer(let figures): figures.left > 0
-        case .limits, .idle, .coordination, .writes: false
+        case .limits, .idle, .writes: false
         }
     }
 }

@@ -29,11 +29,13 @@ final class SteppedMembers {
     private let patience: Duration
     /// The network on whose machines the members run; nil for this host.
     private let network: HostNetwork?
+    /// The seed of members that talk by TCP on this host; nil for shared memory.
+    private let tcpSeed: String?
     private var members: [Member] = []
 
     init(
         _ command: String, _ arguments: KeyValuePairs<String, String>, count: Int = usualCount, in directory: String?,
-        patience: Duration, on network: HostNetwork? = nil
+        patience: Duration, on network: HostNetwork? = nil, tcpSeed: String? = nil
     )
         throws
     {
@@ -41,6 +43,7 @@ final class SteppedMembers {
         self.arguments = arguments
         self.patience = patience
         self.network = network
+        self.tcpSeed = tcpSeed
         names = PerfCluster.names(count: count)
         folder = try TemporaryFolder(in: directory)
     }
@@ -63,7 +66,8 @@ final class SteppedMembers {
             "expecting": "\(names.count)",
             "parent": "\(getpid())", "failure-timeout": "5000", "folder": folder.path,
         ])
-        let command = ["perf", command] + words + MemberArguments.words(arguments)
+        let fabric = tcpSeed.map { ["--fabric", "tcp", "--seed", $0] } ?? []
+        let command = ["perf", command] + words + fabric + MemberArguments.words(arguments)
         let place = MemberArguments.words([
             "fabric": "tcp", "seed": "\(HostNetwork.address(of: 0)):7400",
             "host": HostNetwork.address(of: members.count),
@@ -81,6 +85,13 @@ final class SteppedMembers {
         for victim in victims { victim.stop() }
         for victim in victims { victim.kill() }
         for victim in victims { victim.waitForExit() }
+    }
+
+    /// Kills the member that was started first. The numbers of the other members go down by one.
+    func killFirst() {
+        let victim = members.removeFirst().process
+        victim.kill()
+        victim.waitForExit()
     }
 
     /// Lets members perform a step at the same time, and returns the figures of each.

@@ -7,7 +7,7 @@ import LockstepFleet
 struct BulkCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bulk",
-        abstract: "Measure updates with large arguments, beside MPI_Bcast and beside one copy between two hosts.",
+        abstract: "Measure updates with large arguments, on one host and beside one copy between two hosts.",
         discussion: """
             Senders fill every byte of their messages, and every replica reads every byte. With --hosts, one message of the largest \
             size also goes to members in network namespaces whose links carry 400 Mbit/s each way. That needs root and iproute2.
@@ -28,8 +28,6 @@ struct BulkCommand: ParsableCommand {
     @Option(help: "The length of each of three rounds of a measurement.")
     var seconds = 1.0
 
-    @OptionGroup var peer: MessagePassingOptions
-
     @OptionGroup var output: ReportOutput
 
     func validate() throws {
@@ -42,22 +40,12 @@ struct BulkCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         var report = GoalReport()
-        let mpi = try MessagePassing("broadcast", peer)
         for count in members {
             for size in sizes {
                 let name = "\(count) members, \(size) bytes"
-                var rates: [UInt64] = []
                 for senders in Set(allSenders ? [1, (count + 1) / 2, count] : [1]).sorted() {
-                    rates.append(try measure(members: count, size: size, senders: senders))
-                    report.add("\(name), \(senders) sending, bytes a second", rates[rates.count - 1])
-                }
-                guard let mpi else { continue }
-                let rate = try (0..<3).map { _ in
-                    try mpi.measure("bytesPerSecond", members: count, ["\(size)", "\(seconds)"])
-                }.median
-                report.add("\(name), MPI_Bcast, bytes a second", rate)
-                if count == 3, size >= 1_000_000 {
-                    report.goals.append(Goal("\(name) / MPI_Bcast", rates[0], to: rate, atLeast: 2))
+                    let rate = try measure(members: count, size: size, senders: senders)
+                    report.add("\(name), \(senders) sending, bytes a second", rate)
                 }
             }
         }

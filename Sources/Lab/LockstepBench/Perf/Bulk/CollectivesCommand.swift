@@ -8,20 +8,18 @@ import LockstepFleet
 struct CollectivesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "collectives",
-        abstract: "Measure allReduce beside MPI_Allreduce, and the time from a kill to the next result.",
+        abstract: "Measure allReduce, and the time from a kill to the next result.",
         discussion: "Each participant fills an input of floats, sums it in place with the others, and reads the result."
     )
 
-    /// The bytes of an input, the number of reductions in a round, and the most that they may take of Open MPI's time.
-    private static let cases = [(8, 20_000, 3.0), (1_000_000, 500, 1.0), (64_000_000, 8, 1.0)]
+    /// The bytes of an input, and the number of reductions in a round.
+    private static let cases = [(8, 20_000), (1_000_000, 500), (64_000_000, 8)]
 
     @Option(help: "The number of participants, each a member on this host.")
     var members = 3
 
     @Flag(help: "Make a twentieth of the reductions, and one kill in place of five.")
     var quick = false
-
-    @OptionGroup var peer: MessagePassingOptions
 
     @OptionGroup var output: ReportOutput
 
@@ -30,17 +28,10 @@ struct CollectivesCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         var report = GoalReport()
-        let mpi = try MessagePassing("allreduce", peer)
-        for (size, fullCount, bound) in Self.cases {
+        for (size, fullCount) in Self.cases {
             let count = quick ? fullCount / 20 + 1 : fullCount
             let time = try measure(size: size, count: count)
             report.add("allReduce of \(size) bytes, ns", time)
-            guard let mpi else { continue }
-            let theirs = try (0..<3).map { _ in
-                try mpi.measure("nanoseconds", members: members, ["\(size)", "\(count)"])
-            }.median
-            report.add("MPI_Allreduce of \(size) bytes, ns", theirs)
-            report.goals.append(Goal("time for \(size) bytes / MPI_Allreduce", time, to: theirs, atMost: bound))
         }
         let pauses = try (0..<(quick ? 1 : 5)).map { _ in try measureKill() }
         report.add("from a kill to the result for 1 MB, median ns", pauses.median)

@@ -1,32 +1,32 @@
-import CLockstep
 import Lockstep
 import LockstepConsole
 import LockstepCoordination
 import LockstepFleet
 
-/// One member's part of a measurement.
+/// One member's part of `lockstep-lab perf coordination`.
 struct CoordinationBench {
+    typealias Figures = SteppedMembers.Figures
+
+    /// The number of locks that all clients hold together.
     private static let heldLocks = 10_000
     /// The limit of clients that connect at once, since each must authenticate within seconds.
-    private static let beginningMax = 16
+    private static let connectingMax = 16
     /// Barriers are counted, so that all members agree on the last.
     private static let barriersPerSecond = 1000.0
+    private static let warmUpSeconds = 0.2
 
     private let node: Node
     private let coordination: Coordination
     /// The client that makes the calls; nil if the member makes them.
     private let client: Client?
-    private let caller: CallerPlace
     private let members: Int
     private let clients: Int
     private let seconds: Double
-    var figures = CoordinationFigures()
+    /// The clients that hold many locks. Closing a client's session would release its locks.
+    private var holders: [Client] = []
 
-    init(_ node: Node, from caller: CallerPlace, asClient: Bool, members: Int, clients: Int, seconds: Double)
-        async throws
-    {
+    init(_ node: Node, asClient: Bool, members: Int, clients: Int, seconds: Double) async throws {
         self.node = node
-        self.caller = caller
         self.members = members
         self.clients = clients
         self.seconds = seconds
@@ -35,18 +35,36 @@ struct CoordinationBench {
         let client = asClient ? try await Self.connect(to: node) : nil
         self.client = client
         coordination = try await client?.coordination(through: .named(node.configuration.name)) ?? own
-        figures.rank = UInt64(node.membership.view.rank)
     }
 
-    mutating func run(_ primitive: Primitive) async throws {
-        try await meet("start")
-        try await withTaskExecutorPreference(caller.executor(of: node)) {
-            switch primitive {
-            case .lock: try await measureLock()
-            case .handover: try await measureHandover()
-            case .barrier: try await measureBarrier()
-            case .election: try await measureElection()
-            }
+    mutating func perform(_ step: CoordinationStep) async throws -> Figures {
+        let election = coordination.election("office")
+        let name = node.configuration.name
+        switch step {
+        case .acquireAlone:
+            _ = try await acquireAlone(for: Self.warmUpSeconds)
+            return try await acquireAlone(for: seconds)
+        case .holdMany:
+            holders = try await holdMany()
+            return [:]
+        case .takeTurnsAtLock:
+            let lock = coordination.lock("wanted")
+            return try await takeTurns { try await lock.acquire() }
+        case .passBarriers:
+            return try await passBarriers()
+        case .takeTurnsAsLeader:
+            return try await takeTurns { try await election.campaign(as: name) }
+        case .becomeLeader:
+            _ = try await election.campaign(as: name)
+            return [:]
+        case .succeedLeader:
+            // The parent kills the leader after this answer, and then waits for a second one.
+            SteppedMembers.say([:])
+            let hold = try await election.campaign(as: name)
+            let electedAt = UInt64(now())
+            // The first survivor is elected, and then hands over to the next.
+            await hold.release()
+            return ["elected": electedAt]
         }
     }
 
@@ -58,54 +76,33 @@ struct CoordinationBench {
         return try await Client.connect(configuration)
     }
 
-    private func meet(_ place: String) async throws {
-        try await coordination.barrier(place, parties: members).wait()
+    private static func percentiles(of times: LatencyHistogram, named name: String) -> Figures {
+        ["\(name)-p50": times.percentile(0.5), "\(name)-p99": times.percentile(0.99), "\(name)-max": times.max]
     }
-
-    private var deadline: Int64 { lockstep_monotonic_ns() + Int64(seconds * 1e9) }
 
     // MARK: - An uncontended lock
 
-    private mutating func measureLock() async throws {
-        if figures.rank == 0 {
-            // The first ones only warm up.
-            _ = try await acquireAlone(until: lockstep_monotonic_ns() + 200_000_000)
-            (figures.turn, figures.wholeTurn) = try await acquireAlone(until: deadline)
-        }
-        try await meet("alone")
-        guard clients > 0 else { return }
-        // Clients are not members, and run where other programs do.
-        let holders = try await withTaskExecutorPreference(nil) { try await holdMany() }
-        try await meet("held")
-        if figures.rank == 0 { (figures.crowded, _) = try await acquireAlone(until: deadline) }
-        try await meet("crowded")
-        // Closing a holder's session releases its locks.
-        for holder in holders { await holder.close() }
-    }
-
-    private func acquireAlone(until deadline: Int64) async throws -> (turn: Percentiles, wholeTurn: Percentiles) {
-        var turn = LatencyHistogram()
-        var wholeTurn = LatencyHistogram()
-        var number = 0
-        var now = lockstep_monotonic_ns()
-        while now < deadline {
-            let start = now
-            let hold = try await coordination.lock("alone-\(number)").acquire()
-            turn.record(UInt64(lockstep_monotonic_ns() - start))
+    /// Returns the times to acquire a lock, and the times to acquire and release it.
+    private func acquireAlone(for seconds: Double) async throws -> Figures {
+        var acquired = LatencyHistogram()
+        var released = LatencyHistogram()
+        let all = Stopwatch()
+        repeat {
+            let turn = Stopwatch()
+            let hold = try await coordination.lock("alone-\(acquired.count)").acquire()
+            acquired.record(turn.nanoseconds)
             await hold.release()
-            now = lockstep_monotonic_ns()
-            wholeTurn.record(UInt64(now - start))
-            number += 1
-        }
-        return (Percentiles(turn), Percentiles(wholeTurn))
+            released.record(turn.nanoseconds)
+        } while all.seconds < seconds
+        return Self.percentiles(of: acquired, named: "acquired")
+            .merging(Self.percentiles(of: released, named: "released")) { first, _ in first }
     }
 
     /// Connects this process's share of the clients, and lets them take their locks.
     private func holdMany() async throws -> [Client] {
-        let step = members * Self.beginningMax
-        let clients = clients
+        let step = members * Self.connectingMax
         return try await withThrowingTaskGroup(of: [Client].self) { group in
-            for first in stride(from: Int(figures.rank), to: step, by: members) {
+            for first in stride(from: node.membership.view.rank, to: step, by: members) {
                 group.addTask { [self] in
                     var holders: [Client] = []
                     for client in stride(from: first, to: clients, by: step) { holders.append(try await hold(client)) }
@@ -128,55 +125,33 @@ struct CoordinationBench {
 
     // MARK: - Contention
 
-    private mutating func measureHandover() async throws {
-        let lock = coordination.lock("wanted")
-        try await takeTurns { try await lock.acquire() }
-    }
-
     /// Acquires and releases one hold repeatedly, in contention with all other members.
-    private mutating func takeTurns(_ acquire: () async throws -> Hold) async throws {
-        let start = lockstep_monotonic_ns()
-        let deadline = deadline
+    private func takeTurns(_ acquire: () async throws -> Hold) async throws -> Figures {
+        try await coordination.barrier("start", parties: members).wait()
+        let all = Stopwatch()
+        var turns: UInt64 = 0
         var last = FencingToken(value: 0)
-        while lockstep_monotonic_ns() < deadline {
+        while all.seconds < seconds {
             let hold = try await acquire()
             guard hold.token > last else { throw ProgramFailure("The token \(hold.token) came after \(last).") }
             last = hold.token
-            figures.turns += 1
+            turns += 1
             await hold.release()
         }
-        figures.nanoseconds = UInt64(lockstep_monotonic_ns() - start)
+        return ["turns": turns, "nanoseconds": all.nanoseconds]
     }
 
-    private mutating func measureBarrier() async throws {
+    private func passBarriers() async throws -> Figures {
         let barrier = try coordination.barrier("step", parties: members)
-        let count = Int(seconds * Self.barriersPerSecond)
+        let count = max(1, Int(seconds * Self.barriersPerSecond))
+        // The first barriers only warm up.
         for _ in 0..<count / 10 { try await barrier.wait() }
-        var turn = LatencyHistogram()
+        var times = LatencyHistogram()
         for _ in 0..<count {
-            let start = lockstep_monotonic_ns()
+            let turn = Stopwatch()
             try await barrier.wait()
-            turn.record(UInt64(lockstep_monotonic_ns() - start))
+            times.record(turn.nanoseconds)
         }
-        figures.turn = Percentiles(turn)
-    }
-
-    private mutating func measureElection() async throws {
-        let election = coordination.election("office")
-        let name = "\(figures.rank)"
-        try await takeTurns { try await election.campaign(as: name) }
-        try await meet("resigned")
-        if figures.rank == 0 {
-            _ = try await election.campaign(as: name)
-            try await meet("elected")
-            // Let the other candidates queue up before this leader dies.
-            try await Task.sleep(for: .milliseconds(100))
-        } else {
-            try await meet("elected")
-            let hold = try await election.campaign(as: name)
-            // The first survivor is elected, and then hands over to the other.
-            figures.elected = UInt64(lockstep_monotonic_ns())
-            await hold.release()
-        }
+        return Self.percentiles(of: times, named: "passed")
     }
 }

@@ -1,7 +1,20 @@
 import ArgumentParser
+import Glibc
+import Lockstep
 import LockstepConsole
 import LockstepFleet
-import LockstepTesting
+
+/// The coordination primitive to measure.
+enum Primitive: String, ExpressibleByArgument, CaseIterable {
+    /// An uncontended lock.
+    case lock
+    /// A lock that every member wants.
+    case handover
+    /// A barrier of all members.
+    case barrier
+    /// An election: the handover from a leader that resigns, and from one that is killed.
+    case election
+}
 
 /// Measures the coordination primitives: locks, barriers and elections.
 struct CoordinationCommand: ParsableCommand {
@@ -9,8 +22,8 @@ struct CoordinationCommand: ParsableCommand {
         commandName: "coordination",
         abstract: "Measure locks, barriers and elections.",
         discussion: """
-            Starts member processes on this host. With election, the leader kills itself at the end, and everything is \
-            done as often as there are trials.
+            Starts member processes on this host. With election, the leader is killed at the end. Each figure is the median \
+            of the trials. Benchmarks/coordination/run adds etcd and ZooKeeper.
             """
     )
 
@@ -61,24 +74,76 @@ struct CoordinationCommand: ParsableCommand {
             return try measure()
         }
         progress.clear()
-        let report = CoordinationReport(primitive, from: place, asService: asService, clients: clients, figures)
+        var report = GoalReport()
+        for (index, figure) in figures[0].enumerated() {
+            report.add(figure.name, figures.map { $0[index].value }.median)
+        }
         try output.write(report)
     }
 
-    private func measure() throws -> [CoordinationFigures] {
-        let folder = asService ? try TemporaryFolder() : nil
-        defer { withExtendedLifetime(folder) {} }
-        let service = folder.map { ["--service-folder", $0.path] } ?? []
-        let cluster = try PerfCluster(
-            count: members, command: CoordinationMember.name,
-            arguments: [
-                "--primitive", primitive.rawValue, "--caller", place.rawValue, "--clients", "\(clients)",
-                "--seconds", "\(seconds)",
-            ] + service,
-            patience: .seconds(seconds) * 3 + PerfLimits.answer, fabric: asService ? .tcp : .sharedMemory
-        )
-        return try cluster.follow { _ in }.flatMap { $0 }.compactMap { message in
-            if case .coordination(let figures) = message { figures } else { nil }
+    // MARK: - One trial
+
+    private typealias Figure = (name: String, value: UInt64)
+
+    private func measure() throws -> [Figure] {
+        let team = try startMembers()
+        switch primitive {
+        case .lock:
+            return try measureLock(team)
+        case .handover:
+            let rate = Self.turnsPerSecond(try team.perform(CoordinationStep.takeTurnsAtLock))
+            return [("handovers a second", rate)]
+        case .barrier:
+            return Self.percentiles("passed", of: try team.perform(CoordinationStep.passBarriers), as: "barrier")
+        case .election:
+            return try measureElection(team)
         }
+    }
+
+    private func startMembers() throws -> SteppedMembers {
+        let seed = asService ? try PerfFabric.tcp.seed() : nil
+        let team = try SteppedMembers(
+            CoordinationMember.name,
+            ["caller": place.rawValue, "clients": "\(clients)", "seconds": "\(seconds)", "as-service": "\(asService)"],
+            count: members, in: nil, patience: .seconds(seconds) * 3 + PerfLimits.answer, tcpSeed: seed)
+        try team.startAll()
+        return team
+    }
+
+    private func measureLock(_ team: SteppedMembers) throws -> [Figure] {
+        let alone = try team.perform(CoordinationStep.acquireAlone, onFirst: 1)
+        let figures =
+            Self.percentiles("acquired", of: alone, as: "acquire")
+            + Self.percentiles("released", of: alone, as: "acquire and release")
+        guard clients > 0 else { return figures }
+        try team.perform(CoordinationStep.holdMany)
+        let crowded = try team.perform(CoordinationStep.acquireAlone, onFirst: 1)
+        return figures + Self.percentiles("acquired", of: crowded, as: "acquire among 10,000 held locks")
+    }
+
+    private func measureElection(_ team: SteppedMembers) throws -> [Figure] {
+        let rate = Self.turnsPerSecond(try team.perform(CoordinationStep.takeTurnsAsLeader))
+        try team.perform(CoordinationStep.becomeLeader, onFirst: 1)
+        _ = try team.perform(CoordinationStep.succeedLeader, on: 1..<members)
+        // Let the other candidates queue up before the leader dies.
+        usleep(100_000)
+        let killedAt = UInt64(now())
+        team.killFirst()
+        let electedAt = try (0..<members - 1).map { try team.figures(of: $0) }["elected"].reduce(.max, min)
+        guard electedAt > killedAt else { throw team.failure("A successor was elected while the leader ran.") }
+        return [
+            ("from a leader that resigns to the next, ns", 1_000_000_000 / max(1, rate)),
+            ("from a leader that is killed to the next, ns", electedAt - killedAt),
+        ]
+    }
+
+    /// Returns the turns a second of all members together.
+    static func turnsPerSecond(_ answers: [MessageFields]) -> UInt64 {
+        UInt64(Double(answers["turns"].reduce(0, +)) * 1e9 / Double(answers["nanoseconds"].reduce(1, max)))
+    }
+
+    /// Returns the percentiles of one kind of time at the first member.
+    private static func percentiles(_ field: String, of answers: [MessageFields], as name: String) -> [Figure] {
+        ["p50", "p99", "max"].map { ("\(name), \($0) ns", answers["\(field)-\($0)"][0]) }
     }
 }

@@ -1,20 +1,11 @@
 import ArgumentParser
-import CLockstep
 import Glibc
 import Lockstep
-import LockstepConsole
 import LockstepFleet
 
-/// The coordination primitive to measure.
-enum Primitive: String, ExpressibleByArgument, CaseIterable {
-    /// An uncontended lock.
-    case lock
-    /// A lock that every member wants.
-    case handover
-    /// A barrier of all members.
-    case barrier
-    /// An election: the handover from a leader that resigns, and from one that is killed.
-    case election
+/// A part of `lockstep-lab perf coordination` that the parent asks of a member.
+enum CoordinationStep: String {
+    case acquireAlone, holdMany, takeTurnsAtLock, passBarriers, takeTurnsAsLeader, becomeLeader, succeedLeader
 }
 
 /// One member of a measurement, started by `lockstep-lab perf coordination`.
@@ -27,25 +18,24 @@ struct CoordinationMember: AsyncParsableCommand {
     )
 
     @OptionGroup var member: MemberOptions
-    @Option var primitive: Primitive
+    @Option var folder: String
     @Option var caller: CallerPlace
     @Option var clients: Int
     @Option var seconds: Double
-    /// The folder for the data directories of a measurement with `--as-service`.
-    @Option var serviceFolder: String?
+    @Option var asService: Bool
 
     func run() async throws {
+        let signals = ProgramSignals.sequence(SIGUSR1)
         let node = try await member.join(
-            regionBytes: 1 << 30, dataDirectory: serviceFolder.map { "\($0)/\(member.name)" })
+            regionBytes: 1 << 30, dataDirectory: asService ? "\(folder)/\(member.name)" : nil)
         var bench = try await CoordinationBench(
-            node, from: caller, asClient: serviceFolder != nil, members: member.expecting, clients: clients,
-            seconds: seconds)
-        try await bench.run(primitive)
-        guard primitive == .election, bench.figures.rank == 0 else {
-            return try await member.stay(saying: .coordination(bench.figures))
+            node, asClient: asService, members: member.expecting, clients: clients, seconds: seconds)
+        SteppedMembers.say([:])
+        for await _ in signals {
+            let step: CoordinationStep = try SteppedMembers.step(in: folder)
+            // The clients that hold many locks are not members, and run where other programs do.
+            let executor = step == .holdMany ? nil : caller.executor(of: node)
+            SteppedMembers.say(try await withTaskExecutorPreference(executor) { try await bench.perform(step) })
         }
-        bench.figures.killed = UInt64(lockstep_monotonic_ns())
-        Terminal.writeLine(PerfMessage.coordination(bench.figures).line)
-        kill(getpid(), SIGKILL)
     }
 }

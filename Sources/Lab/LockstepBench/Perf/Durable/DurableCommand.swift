@@ -2,18 +2,17 @@ import ArgumentParser
 import LockstepConsole
 import LockstepFleet
 
-/// Measures a durable group beside its disk, a group in memory, etcd and ZooKeeper.
+/// Measures a durable group beside its disk and a group in memory.
 struct DurableCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "durable",
-        abstract: "Measure a durable group beside its disk, etcd and ZooKeeper.",
+        abstract: "Measure a durable group beside its disk and a group in memory.",
         discussion: """
             Starts three members on one disk, which make updates of 100 bytes: pipelined, in turn with a group in memory, \
             and one at a time, in turn with synced writes of three processes. Then a member is killed, misses updates and \
             comes back, and snapshots of a large state are taken under load.
 
-            Three servers of etcd and of ZooKeeper get the same updates on the same disk, which needs Debian's packages \
-            etcd-server and zookeeper. Their callers are clients, and Lockstep's are members, so the report has no ratio to them.
+            Benchmarks/durable/run adds etcd and ZooKeeper.
 
             The exit code is 0 if the member that came back has every answered update, even if goals are missed.
             """
@@ -31,9 +30,6 @@ struct DurableCommand: ParsableCommand {
     @Option(help: "The size of the largest property during snapshots, 1 to 1024 MiB.")
     var megabytes = 64
 
-    @Flag(help: "Leave out etcd and ZooKeeper.")
-    var noPeers = false
-
     @OptionGroup var output: ReportOutput
 
     func validate() throws {
@@ -45,20 +41,6 @@ struct DurableCommand: ParsableCommand {
 
     func run() throws {
         Interruption.watch()
-        let report = try measure()
-        try output.write(report)
-    }
-
-    private func measure() throws -> DurableReport {
-        let progress = ProgressLine()
-        defer { progress.clear() }
-        progress.show("Measuring Lockstep")
-        var report = try DurableMeasurement(self).run()
-        let peers: [any PeerSystem.Type] = noPeers ? [] : [EtcdPeer.self, ZooKeeperPeer.self]
-        for peer in peers {
-            progress.show("Measuring \(peer.name)")
-            report.peers.append(try PeerCluster(peer, in: directory).measure(seconds: seconds))
-        }
-        return report
+        try output.write(DurableMeasurement(self).run())
     }
 }

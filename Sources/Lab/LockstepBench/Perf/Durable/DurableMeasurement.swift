@@ -5,7 +5,7 @@ import LockstepFleet
 final class DurableMeasurement {
     private let options: DurableCommand
     private let members: SteppedMembers
-    private var report = DurableReport()
+    private var report = GoalReport()
     /// The answered updates of the durable group.
     private var answered: UInt64 = 0
 
@@ -19,7 +19,7 @@ final class DurableMeasurement {
             in: options.directory, patience: .seconds(options.seconds) + PerfLimits.answer)
     }
 
-    func run() throws -> DurableReport {
+    func run() throws -> GoalReport {
         try members.startAll()
         try measureRates()
         try measureLatency()
@@ -31,9 +31,15 @@ final class DurableMeasurement {
     // MARK: - Parts
 
     private func measureRates() throws {
-        let rounds = try (0..<Self.rounds).map { _ in try (rate(of: .pipelineInMemory), rate(of: .pipeline)) }
-        report.memoryRate = rounds.map(\.0).median
-        report.rate = rounds.map(\.1).median
+        var inMemory: [UInt64] = []
+        var durable: [UInt64] = []
+        for _ in 0..<Self.rounds {
+            inMemory.append(try rate(of: .pipelineInMemory))
+            durable.append(try rate(of: .pipeline))
+        }
+        report.add("pipelined, updates a second", durable.median)
+        report.add("pipelined in memory, updates a second", inMemory.median)
+        report.goals.append(Goal("rate / in memory", durable.median, to: inMemory.median, atLeast: 0.33))
     }
 
     private func rate(of step: DurableStep) throws -> UInt64 {
@@ -42,19 +48,23 @@ final class DurableMeasurement {
     }
 
     private func measureLatency() throws {
-        var (writes, calls): ([MessageFields], [MessageFields]) = ([], [])
+        var writes: [MessageFields] = []
+        var calls: [MessageFields] = []
         for _ in 0..<Self.rounds {
             writes += try perform(.writeToDisk)
             calls += try perform(.callOneByOne, onFirst: 1)
         }
-        (report.write, report.p50, report.p99) = (writes["p50"].median, calls["p50"].median, calls["p99"].median)
+        report.add("one at a time, p50 ns", calls["p50"].median)
+        report.add("one at a time, p99 ns", calls["p99"].median)
+        report.add("a synced write of 4 KB in three processes, p50 ns", writes["p50"].median)
+        report.goals.append(Goal("p50 / a synced write", calls["p50"].median, to: writes["p50"].median, atMost: 2.5))
     }
 
     private func measureCatchUp() throws {
         // The member then replays exactly the updates that it missed.
         try perform(.takeSnapshot)
         members.killLast()
-        report.missed = try perform(.makeMissed, onFirst: 1)["calls"][0]
+        let missed = try perform(.makeMissed, onFirst: 1)["calls"][0]
         try members.startNext()
         let last = members.names.count - 1
         var start = try members.figures(of: last)
@@ -65,19 +75,28 @@ final class DurableMeasurement {
         }
         var transfer = try members.figures(of: last, in: "a log has caught up")
         var load = try members.figures(of: last, in: "a durable group is loaded")
-        report.catchUp = start.take("nanoseconds")
-        report.transferred = transfer.take("entries")
-        report.replayRate = load.take("replayed") * 1_000_000 / max(1, load.take("microseconds"))
+        let catchUp = start.take("nanoseconds")
+        let replayRate = load.take("replayed") * 1_000_000 / max(1, load.take("microseconds"))
+        report.add("a returning member, updates missed", missed)
+        report.add("a returning member, entries sent to it", transfer.take("entries"))
+        report.add("a returning member, ns to its first answer", catchUp)
+        report.add("replay, updates a second", replayRate)
+        report.goals += [
+            Goal("seconds from the join to the first answer", catchUp, to: 1_000_000_000, atMost: 1),
+            Goal("millions of updates replayed in a second", replayRate, to: 1_000_000, atLeast: 2),
+        ]
     }
 
     private func measureSnapshots() throws {
         try perform(.hostLarge)
         let rounds = try (0..<Self.rounds).flatMap { _ in try perform(.callDuringSnapshot, onFirst: 1) }
-        report.megabytes = UInt64(options.megabytes)
-        report.copy = rounds["copy"].median
-        report.duringSnapshot = rounds["during"].median
-        report.withoutSnapshot = rounds["without"].median
-        report.duringAnySnapshot = rounds["during"].reduce(0, max)
+        let longest = rounds["during"].median
+        let copy = rounds["copy"].median
+        report.add("longest update during a snapshot, median round, ns", longest)
+        report.add("longest update during a snapshot, worst round, ns", rounds["during"].reduce(0, max))
+        report.add("longest update without a snapshot, ns", rounds["without"].median)
+        report.add("Swift's copy of \(options.megabytes) MiB, ns", copy)
+        report.goals.append(Goal("longest update during a snapshot / Swift's copy", longest, to: copy, atMost: 1))
     }
 
     @discardableResult

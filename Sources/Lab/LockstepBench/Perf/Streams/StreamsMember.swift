@@ -17,21 +17,26 @@ struct StreamsMember: AsyncParsableCommand {
 
     @OptionGroup var member: MemberOptions
     @Option var folder: String
-    @Option var milliseconds: Int
+    @Option var seconds: Double
+
+    /// The number of records that a pipeline has on their way.
+    private static let window = 256
+    /// The pause between the acknowledgement of a timed record and the next record.
+    private static let pauseMicroseconds: UInt32 = 200
 
     func run() async throws {
         let signals = ProgramSignals.sequence(SIGUSR1)
         let node = try await member.join(regionBytes: 1 << 28, dataDirectory: "\(folder)/\(member.name)")
-        let quick = try await node.streams("quick", options: GroupOptions())
+        let inMemory = try await node.streams("memory", options: GroupOptions())
         let durable = try await node.streams("durable")
         var servers = [KafkaServer]()
         var ports = SteppedMembers.Figures()
-        for (name, streams) in [("quick", quick), ("durable", durable)] {
-            _ = try await streams.stream(KafkaLoad.topic, of: [UInt8].self)
+        for (name, streams) in [("memory", inMemory), ("durable", durable)] {
+            _ = try await streams.stream("kafka", of: [UInt8].self)
             servers.append(try await KafkaServer(serving: streams, on: node, PortConfiguration(listen: "127.0.0.1:0")))
             ports[name] = servers.last.map { UInt64($0.address.port) }
         }
-        let timed = try await quick.stream("swift", of: [UInt8].self)
+        let timed = try await inMemory.stream("swift", of: [UInt8].self)
         let pipelined = try await durable.stream("swift", of: [UInt8].self)
         var reader: Task<[UInt64], any Error>?
         SteppedMembers.say(ports)
@@ -43,9 +48,7 @@ struct StreamsMember: AsyncParsableCommand {
                 reader = Task(executorPreference: node.executor) { try await Self.read(records) }
             case .produce: try await produce(to: timed, on: node.executor)
             case .collect:
-                for (rank, time) in try await (reader?.value ?? []).quantiles.enumerated() {
-                    figures["q\(rank)"] = time
-                }
+                if let reader { figures = Self.percentiles(of: try await reader.value) }
             case .pipeline: figures["rate"] = try await pipeline(to: pipelined)
             }
             SteppedMembers.say(figures)
@@ -56,17 +59,24 @@ struct StreamsMember: AsyncParsableCommand {
     private static func read(_ records: Records<[UInt8]>) async throws -> [UInt64] {
         var times: [UInt64] = []
         for try await case .record(let record) in records {
-            guard let age = TimedValue.age(of: record.value[...]) else { break }
+            guard let age = try TimedValue.age(of: record.value) else { break }
             times.append(age)
         }
         return times
     }
 
+    /// Returns the percentiles from 0 to 99, without the first tenth of the times, in which the members warm up.
+    private static func percentiles(of times: [UInt64]) -> SteppedMembers.Figures {
+        let sorted = times.dropFirst(times.count / 10).sorted()
+        guard !sorted.isEmpty else { return [:] }
+        return Dictionary(uniqueKeysWithValues: (0..<100).map { ("p\($0)", sorted[$0 * sorted.count / 100]) })
+    }
+
     private func produce(to stream: RecordStream<[UInt8]>, on executor: any TaskExecutor) async throws {
-        let end = ContinuousClock.now + .milliseconds(milliseconds)
+        let end = ContinuousClock.now + .seconds(seconds)
         while .now < end {
             _ = try await withTaskExecutorPreference(executor) { try await stream.append(TimedValue.present) }
-            usleep(TimedValue.pauseMicroseconds)
+            usleep(Self.pauseMicroseconds)
         }
         try await stream.append(TimedValue.last)
     }
@@ -75,10 +85,9 @@ struct StreamsMember: AsyncParsableCommand {
     private func pipeline(to stream: RecordStream<[UInt8]>) async throws -> UInt64 {
         let watch = Stopwatch()
         let value = TimedValue.present
-        let seconds = Double(milliseconds) / 1000
         let before = try await stream.offsets()[0].upperBound
         try await withThrowingDiscardingTaskGroup { tasks in
-            for _ in 0..<TimedValue.window {
+            for _ in 0..<Self.window {
                 tasks.addTask { while watch.seconds < seconds { try await stream.append(value) } }
             }
         }

@@ -63,29 +63,32 @@ struct PerfProcessTests {
     @Test(
         "`perf coordination` reports figures for each primitive",
         arguments: [
-            ("lock", ["p50", "p99", "acquireNanoseconds", "crowdedAcquireNanoseconds"]),
-            ("handover", ["handoversPerSecond"]),
-            ("barrier", ["p50", "p99"]),
-            ("election", ["resignNanoseconds", "killNanoseconds"]),
+            ("lock", ["acquire, p50 ns", "acquire and release, p99 ns", "acquire among 10,000 held locks, p50 ns"]),
+            ("handover", ["handovers a second"]),
+            ("barrier", ["barrier, p50 ns", "barrier, p99 ns"]),
+            (
+                "election",
+                ["from a leader that resigns to the next, ns", "from a leader that is killed to the next, ns"]
+            ),
         ])
     func membersShareByName(primitive: String, keys: [String]) async throws {
         let json = try await measure(
             ["coordination", "--primitive", primitive, "--clients", "30", "--seconds", "0.3", "--json"])
-        for key in keys { #expect(json.contains("\"\(key)\":"), "\(key) in \(json)") }
-        #expect(!json.contains(":0,") && !json.contains(":[]"), "\(json)")
+        for key in keys { #expect(try #require(number(key, in: json), "\(key) in \(json)") > 0, "\(key)") }
     }
 
     @Test("`perf coordination` measures durable locks that clients take by TCP")
     func locksAsAService() async throws {
         let json = try await measure(["coordination", "--as-service", "--clients", "0", "--seconds", "0.3", "--json"])
-        #expect(json.hasMembers(#""asService":true"#), "\(json)")
-        #expect(try #require(number("p50", in: json)) > 0)
+        #expect(try #require(number("acquire, p50 ns", in: json), "\(json)") > 0)
     }
 
-    @Test("A comparison whose peer is missing fails")
-    func missingPeer() async throws {
-        let run = try await CommandRun("perf", "collectives", "--quick", "--mpi", "/nonexistent")
-        #expect(run.status == .code(1) && run.text.contains("--no-peers"), "\(run.text)")
+    @Test("`perf streams` reports the latency and the durable rate")
+    func streamsAreMeasured() async throws {
+        let json = try await measure(["streams", "--seconds", "0.3", "--json"])
+        for key in ["latency, p50 ns", "latency, p99 ns", "durable records a second"] {
+            #expect(try #require(number(key, in: json), "\(key) in \(json)") > 0, "\(key)")
+        }
     }
 
     @Test("`perf calls` prints a table by default")

@@ -3,57 +3,11 @@ import DequeModule
 import Lockstep
 import LockstepConsole
 import LockstepSettings
-import LockstepTesting
 
-/// Measures a cluster with and without a mirror. `mirror.py` builds the regions, and takes the figures.
-struct MirrorPerfCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "mirror", abstract: "Measure what a mirror costs its cluster, and how far it is behind.",
-        discussion: """
-            Three members run in one network namespace, and the mirror and its witness in another, with a round trip of 80 ms. That needs \
-            root, the command 'lockstep', and the packages iproute2, vde-switch and vde-wirefilter.
-            """)
-
-    @Option(help: "The seconds of each measurement.")
-    var seconds = 5.0
-
-    @Option(
-        help:
-            "The folder for the mirror's directory. It should not be on the members' disk, as it would not be in another region."
-    )
-    var mirrorFolder = "/dev/shm"
-
-    @OptionGroup var output: ReportOutput
-
-    func validate() throws { try ValidationError.check(seconds: seconds) }
-
-    func run() async throws {
-        var report = try await GoalReport.measure(
-            with: "python3", script: PackageResources.mirror_py,
-            [
-                try ExecutableFolder.path(of: "lockstep"), try ExecutableFolder.path(of: "lockstep-lab"), "\(seconds)",
-                mirrorFolder,
-            ],
-            within: PerfLimits.answer * 5 + .seconds(seconds * 20))
-        report.goals = [
-            Goal(
-                "median latency with a mirror / without", report["paced, mirror, latency ns"],
-                to: report["paced, alone, latency ns"], atMost: 1.15),
-            Goal(
-                "longest lag at 10,000 a second, in ms", report["paced, mirror, longest lag ns"], to: 1_000_000,
-                atMost: 200),
-            Goal(
-                "lag at the end of the highest rate, in ms", report["flood, mirror, last lag ns"], to: 1_000_000,
-                atMost: 1000),
-        ]
-        try output.write(report)
-    }
-}
-
-/// One member of the measurement, which takes its configuration from the settings.
+/// One member of the cluster that `Benchmarks/mirror/run` measures. The member takes its configuration from the settings.
 struct MirrorMember: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "mirror-member", abstract: "Be a member of a measurement. Started by 'lockstep-lab perf mirror'.",
+        commandName: "mirror-member", abstract: "Be a member of a measurement. Started by Benchmarks/mirror/run.",
         shouldDisplay: false)
 
     @Option(help: "The seconds for which this member makes calls at each rate; 0 for none.")
@@ -71,7 +25,7 @@ struct MirrorMember: AsyncParsableCommand {
         try await measure("flood", on: node) { try await flood(counter, until: $0) }
     }
 
-    /// Prints the figures of a load, and of the mirror's lag meanwhile.
+    /// Prints the figures of a load, and of the mirror's lag meanwhile, as one line of JSON.
     private func measure(_ name: String, on node: Node, _ load: (_ end: Int64) async throws -> [String: Int64])
         async throws
     {
@@ -89,7 +43,9 @@ struct MirrorMember: AsyncParsableCommand {
             figures["longest lag ns"] = lags.max()
             figures["last lag ns"] = lags.last
         }
-        for (figure, value) in figures.sorted(by: <) { Terminal.writeLine("\(name)\t\(figure)\t\(value)") }
+        var report = GoalReport()
+        for (figure, value) in figures.sorted(by: <) { report.add("\(name), \(figure)", UInt64(clamping: value)) }
+        Terminal.writeLine(try report.json.line())
     }
 
     /// Makes 10,000 updates a second, whatever their latency is.
@@ -103,7 +59,8 @@ struct MirrorMember: AsyncParsableCommand {
                 if count.isMultiple(of: 25) {
                     timings.append(
                         Task {
-                            _ = try await call.value; return now() - time
+                            _ = try await call.value
+                            return now() - time
                         })
                 }
                 count += 1
