@@ -6,13 +6,23 @@ final class MessageHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    /// A violation of the protocol, other than a message that is too large.
+    private enum Violation: Error {
+        case emptyMessage
+        case refusedPurpose
+    }
+
+    /// The size of a `StreamPurpose`. A caller that has not stated its purpose may send no larger message.
+    private static let purposeBytes = 1
+
     /// The socket; nil once the connection has no owner.
     private weak var socket: TCPSocket?
     /// Called with the first message of a connection that has come in; nil for one that goes out.
     private var onPurpose: ((_ purpose: [UInt8]) -> Bool)?
     /// Called with the description of a problem that an operator must fix.
     private let onFlaw: (_ sentence: String) -> Void
-    private var received = ByteBuffer()
+    private let decoder: FrameDecoder
+    private let messages: NIOSingleStepByteToMessageProcessor<FrameDecoder>
     private var isPassingOn = false
     /// False while the thread that polls has too many unread bytes.
     private var mayRead = true
@@ -24,6 +34,9 @@ final class MessageHandler: ChannelInboundHandler {
         self.socket = socket
         self.onPurpose = onPurpose
         self.onFlaw = onFlaw
+        let bytesMax = onPurpose == nil ? ControlLimit.messageBytesMax : Self.purposeBytes
+        decoder = FrameDecoder(bytesMax: bytesMax, endianness: .little, oversized: .fail)
+        messages = NIOSingleStepByteToMessageProcessor(decoder)
     }
 
     /// Forwards all further data to the next handler, which then decides when to read.
@@ -36,9 +49,16 @@ final class MessageHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isPassingOn else { return context.fireChannelRead(data) }
-        var bytes = unwrapInboundIn(data)
-        received.writeBuffer(&bytes)
-        take(context)
+        mayRead = true
+        do {
+            try messages.process(buffer: unwrapInboundIn(data), receive)
+        } catch Violation.refusedPurpose {
+            context.close(promise: nil)
+        } catch {
+            if let tooLarge = error as? FrameDecoder.FrameTooLarge { reportTLS(in: tooLarge.bytes, context) }
+            socket?.end(isTooLong: true)
+            context.close(promise: nil)
+        }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -57,36 +77,21 @@ final class MessageHandler: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    private func take(_ context: ChannelHandlerContext) {
-        mayRead = true
-        while let message = next(context) {
-            if let onPurpose {
-                self.onPurpose = nil
-                guard onPurpose(message) else { return context.close(promise: nil) }
-            } else {
-                mayRead = socket?.take(message) ?? false
-            }
+    private func receive(_ message: [UInt8]) throws(Violation) {
+        guard !message.isEmpty else { throw .emptyMessage }
+        if let onPurpose = onPurpose.take() {
+            decoder.bytesMax = ControlLimit.messageBytesMax
+            guard onPurpose(message) else { throw .refusedPurpose }
+        } else {
+            mayRead = socket?.take(message) ?? false
         }
-        received.discardReadBytes()
     }
 
-    /// Returns the next complete message.
-    private func next(_ context: ChannelHandlerContext) -> [UInt8]? {
-        guard let size = received.getInteger(at: received.readerIndex, endianness: .little, as: UInt32.self) else {
-            return nil
-        }
-        guard size <= (onPurpose == nil ? ControlLimit.messageBytesMax : 1), size > 0 else {
-            if let kind = TLSRecord(received) {
-                // Send an alert, so that the caller learns of the mismatch too.
-                if kind == .handshake { context.writeAndFlush(wrapOutboundOut(TLSRecord.refusal), promise: nil) }
-                onFlaw(TLSRecord.sentence)
-            }
-            socket?.end(isTooLong: true)
-            context.close(promise: nil)
-            return nil
-        }
-        guard received.readableBytes >= 4 + Int(size) else { return nil }
-        received.moveReaderIndex(forwardBy: 4)
-        return received.readBytes(length: Int(size))
+    /// Reports a peer that speaks TLS. The header of a TLS record looks like the length of a message that is too large.
+    private func reportTLS(in bytes: ByteBuffer, _ context: ChannelHandlerContext) {
+        guard let kind = TLSRecord(bytes) else { return }
+        // Send an alert, so that the caller learns of the mismatch too.
+        if kind == .handshake { context.writeAndFlush(wrapOutboundOut(TLSRecord.refusal), promise: nil) }
+        onFlaw(TLSRecord.sentence)
     }
 }

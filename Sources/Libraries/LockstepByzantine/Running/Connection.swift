@@ -11,22 +11,25 @@ final class Connection: ChannelInboundHandler {
     private static let unsentBytesMax = 16 << 20
 
     /// The size of the largest frame that is read.
-    var bytesMax: Int
+    var bytesMax: Int {
+        get { decoder.bytesMax }
+        set { decoder.bytesMax = newValue }
+    }
     var onClose: () -> Void = {}
     private(set) var heardAt = now()
     private let channel: any Channel
     private let receive: (Frame, Connection) -> Void
-    private var received = ByteBuffer()
-    /// The bytes of a frame that is too large, and is passed over.
-    private var skippedBytes = 0
+    private let decoder: FrameDecoder
+    private let frames: NIOSingleStepByteToMessageProcessor<FrameDecoder>
     private var unsentBytes = 0
     private var batch: ByteBuffer?
 
     /// Serves a channel. It must be called on the channel's event loop.
     init(_ channel: any Channel, bytesMax: Int, receive: @escaping (Frame, Connection) -> Void) throws {
         self.channel = channel
-        self.bytesMax = bytesMax
         self.receive = receive
+        decoder = FrameDecoder(bytesMax: bytesMax, endianness: .big, oversized: .skip)
+        frames = NIOSingleStepByteToMessageProcessor(decoder)
         try channel.pipeline.syncOperations.addHandler(self)
     }
 
@@ -68,28 +71,15 @@ final class Connection: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         heardAt = now()
-        received.writeImmutableBuffer(unwrapInboundIn(data))
-        while true {
-            let skipped = min(skippedBytes, received.readableBytes)
-            received.moveReaderIndex(forwardBy: skipped)
-            skippedBytes -= skipped
-            guard let count = received.getInteger(at: received.readerIndex, as: UInt32.self).map(Int.init) else {
-                break
+        do {
+            try frames.process(buffer: unwrapInboundIn(data)) { bytes in
+                let frame: Frame = try WireReader.value(in: bytes)
+                receive(frame, self)
             }
-            guard count <= bytesMax else {
-                skippedBytes = 4 + count
-                continue
-            }
-            guard let bytes = received.getBytes(at: received.readerIndex + 4, length: count) else { break }
-            received.moveReaderIndex(forwardBy: 4 + count)
+        } catch {
             // The sender may be a liar, so a malformed frame only ends its connection.
-            guard let frame: Frame = try? WireReader.value(in: bytes) else {
-                received = ByteBuffer()
-                return close()
-            }
-            receive(frame, self)
+            close()
         }
-        if received.readableBytes == 0 { received = ByteBuffer() } else { received.discardReadBytes() }
     }
 
     func channelInactive(context: ChannelHandlerContext) { exchange(&onClose, with: {})() }

@@ -1,3 +1,4 @@
+import LockstepNetwork
 import LockstepServing
 import NIOCore
 import Synchronization
@@ -89,16 +90,14 @@ final class Connection: ChannelInboundHandler, Sendable {
     func receive(bytesMax: Int) async -> [[UInt8]] {
         while true {
             let (frames, isOver, rest) = state.withLock { state in
+                // Requests are decoded here, and not when they arrive, because authentication raises the limit.
+                let decoder = FrameDecoder(bytesMax: bytesMax, endianness: .big, oversized: .fail)
                 var frames: [[UInt8]] = []
-                while let length = state.input.getInteger(at: state.input.readerIndex, as: UInt32.self).map(Int.init) {
-                    guard length <= bytesMax else { return (frames, true, 0) }
-                    guard let frame = state.input.getBytes(at: state.input.readerIndex + 4, length: length) else {
-                        break
-                    }
-                    state.input.moveReaderIndex(forwardBy: 4 + length)
-                    frames.append(frame)
+                do {
+                    while let frame = try decoder.decode(buffer: &state.input) { frames.append(frame) }
+                } catch {
+                    return (frames, true, 0)
                 }
-                if state.input.readableBytes == 0 { state.input = ByteBuffer() }
                 return (frames, state.hasEnded, state.input.readableBytes)
             }
             connections.note(frames.reduce(rest) { $0 + $1.count }, of: channel)
