@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 import Lockstep
+import LockstepFabric
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -73,12 +74,7 @@ final class NameLookup: Resolver, Sendable {
     func cancelQueries() {}
 
     static let askSystem: Resolve = { address in
-        var hints = addrinfo()
-        var list = UnsafeMutablePointer<addrinfo>?.none
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        guard getaddrinfo(address.host, "\(address.port)", &hints, &list) == 0, let list else { return [] }
-        defer { freeaddrinfo(list) }
-        return sequence(first: list.pointee) { $0.ai_next?.pointee }.compactMap { entry in
+        HostName.resolve(address.host, port: address.port) { entry in
             let bytes = UnsafeRawPointer(entry.ai_addr)
             switch entry.ai_family {
             case AF_INET: return bytes.map { SocketAddress($0.load(as: sockaddr_in.self), host: address.host) }
