@@ -1,24 +1,34 @@
-import CLockstep
-import Glibc
+import Crypto
+import FoundationEssentials
 import Lockstep
+import X509
 
-/// Signs the certificates of a cluster's nodes. The system's libcrypto makes them. Times are in seconds since 1970.
+/// Signs the certificates of a cluster's nodes. Times are in seconds since 1970.
 package struct CertificateAuthority: Sendable {
-    static let name = "Lockstep authority"
+    static let commonName = "Lockstep authority"
 
-    /// The authority's certificate and key, in PEM.
-    private let certificate, key: String
+    private let certificate: Certificate
+    private let key: Certificate.PrivateKey
 
     /// Creates an authority with a new key.
     package init(of cluster: String, valid: Range<Int>) throws(CertificateProblem) {
-        key = try Self.makeKey()
-        certificate = try Self.makeCertificate(
-            for: key, organization: cluster, name: Self.name, valid: valid,
-            [
-                (LOCKSTEP_BASIC_CONSTRAINTS, "critical,CA:TRUE,pathlen:0"),
-                (LOCKSTEP_KEY_USAGE, "critical,keyCertSign,cRLSign"),
-                (LOCKSTEP_SUBJECT_KEY, "hash"),
-            ])
+        let key = Self.makeKey()
+        self.key = key
+        do {
+            let name = try Self.distinguishedName(Self.commonName, in: cluster)
+            let extensions = try Certificate.Extensions {
+                // The authority signs nodes, and no further authorities.
+                Critical(BasicConstraints.isCertificateAuthority(maxPathLength: 0))
+                Critical(KeyUsage(keyCertSign: true, cRLSign: true))
+                SubjectKeyIdentifier(hash: key.publicKey)
+            }
+            certificate = try Certificate(
+                version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: key.publicKey,
+                notValidBefore: Date(seconds: valid.lowerBound), notValidAfter: Date(seconds: valid.upperBound),
+                issuer: name, subject: name, extensions: extensions, issuerPrivateKey: key)
+        } catch {
+            throw CertificateProblem("No authority can be made for \"\(cluster)\": \(error).")
+        }
     }
 
     // MARK: - Its files
@@ -40,34 +50,24 @@ package struct CertificateAuthority: Sendable {
                 with `lockstep certificate authority --cluster NAME --out \(folder)`, once for the cluster.
                 """)
         }
-        (certificate, key) = (try certificateFile.read(), try keyFile.read())
-        guard CertificateReport(pem: certificate) != nil else {
-            throw CertificateProblem("\(certificateFile.path) is not a certificate in PEM.")
-        }
-        try Self.checkLibrary()
-        do throws(Refusal) {
-            // A test signature shows whether the key matches the certificate.
-            _ = try Self.sign(for: key, organization: "shop", name: "a", valid: 0..<1, [], by: (certificate, key))
-        } catch {
-            throw error == .otherKey
-                ? CertificateProblem("\(keyFile.path) is not the key of \(certificateFile.path).")
-                : CertificateProblem("\(keyFile.path) is not a private key in PEM.")
+        certificate = try certificateFile.readCertificate()
+        key = try keyFile.readKey()
+        guard key.publicKey == certificate.publicKey else {
+            throw CertificateProblem("\(keyFile.path) is not the key of \(certificateFile.path).")
         }
     }
 
     /// Writes the certificate and the key, if there are none yet.
     package func write(to folder: String) throws(CertificateProblem) {
         try CredentialFile.makeFolder(folder)
-        try Self.keyFile(in: folder).write(key, isSecret: true)
+        try Self.keyFile(in: folder).write(key)
         try Self.certificateFile(in: folder).write(certificate)
     }
 
-    private var report: CertificateReport? { CertificateReport(pem: certificate) }
-
     /// The cluster that the authority was made for; nil if another tool has made it.
-    package var cluster: String? { report?.cluster }
+    package var cluster: String? { CertificateReport(certificate).cluster }
 
-    package var validUntil: Int { report?.validUntil ?? 0 }
+    package var validUntil: Int { CertificateReport(certificate).validUntil }
 
     // MARK: - Signing
 
@@ -81,10 +81,10 @@ package struct CertificateAuthority: Sendable {
                 another certificate, say --renew.
                 """)
         }
-        let key = try Self.makeKey()
-        let certificate = try sign(node, key, valid: valid)
+        let key = Self.makeKey()
+        let certificate = try sign(key.publicKey, of: node, valid: valid)
         try CredentialFile.makeFolder(folder)
-        try CredentialFile(files.key).write(key, isSecret: true)
+        try CredentialFile(files.key).write(key)
         try CredentialFile(files.certificate).write(certificate)
         try CredentialFile(files.authority).write(self.certificate)
     }
@@ -92,108 +92,51 @@ package struct CertificateAuthority: Sendable {
     /// Issues a new certificate for the key in a node's folder.
     package func renewNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
         let files = NodeCertificate.Files(in: folder)
-        let key = try CredentialFile(files.key).read()
-        // The key is the only input that was not checked before, so the error names its file.
-        guard let certificate = try? sign(node, key, valid: valid) else {
-            throw CertificateProblem("\(files.key) is not a private key in PEM.")
-        }
+        let key = try CredentialFile(files.key).readKey()
+        let certificate = try sign(key.publicKey, of: node, valid: valid)
         try CredentialFile(files.certificate).write(certificate, isReplacing: true)
         // While the authority changes, the file has both authorities, and must keep them.
         let authorities = CredentialFile(files.authority)
-        let text = authorities.exists ? try authorities.read() : ""
-        let trusted = text.filter { !$0.isWhitespace }
-        guard !trusted.contains(self.certificate.filter { !$0.isWhitespace }) else { return }
+        if authorities.exists, try authorities.contains(self.certificate) { return }
         try authorities.write(self.certificate, isReplacing: true)
     }
 
-    private func sign(_ node: NodeIdentity, _ key: String, valid: Range<Int>) throws(CertificateProblem) -> String {
-        try Self.makeCertificate(
-            for: key, organization: node.cluster, name: node.name, valid: valid,
-            [
-                (LOCKSTEP_BASIC_CONSTRAINTS, "critical,CA:FALSE"),
-                (LOCKSTEP_KEY_USAGE, "critical,digitalSignature"),
+    private func sign(
+        _ nodeKey: Certificate.PublicKey, of node: NodeIdentity, valid: Range<Int>
+    ) throws(CertificateProblem) -> Certificate {
+        do {
+            // Another tool may have derived the identifier from the authority's key in another way.
+            let ownIdentifier =
+                try certificate.extensions.subjectKeyIdentifier ?? SubjectKeyIdentifier(hash: certificate.publicKey)
+            let extensions = try Certificate.Extensions {
+                Critical(BasicConstraints.notCertificateAuthority)
+                Critical(KeyUsage(digitalSignature: true))
                 // Each node calls and is called.
-                (LOCKSTEP_EXTENDED_KEY_USAGE, "serverAuth,clientAuth"),
-                (LOCKSTEP_ALTERNATIVE_NAMES, "URI:\(node.uri)"),
-                (LOCKSTEP_SUBJECT_KEY, "hash"),
-                (LOCKSTEP_AUTHORITY_KEY, "keyid:always"),
-            ],
-            by: (certificate, self.key))
+                try ExtendedKeyUsage([.serverAuth, .clientAuth])
+                SubjectAlternativeNames([.uniformResourceIdentifier(node.uri)])
+                SubjectKeyIdentifier(hash: nodeKey)
+                AuthorityKeyIdentifier(keyIdentifier: ownIdentifier.keyIdentifier)
+            }
+            return try Certificate(
+                version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: nodeKey,
+                notValidBefore: Date(seconds: valid.lowerBound), notValidAfter: Date(seconds: valid.upperBound),
+                issuer: certificate.subject, subject: Self.distinguishedName(node.name, in: node.cluster),
+                extensions: extensions, issuerPrivateKey: key)
+        } catch {
+            throw CertificateProblem("No certificate can be made for \"\(node.name)\": \(error).")
+        }
+    }
+
+    private static func makeKey() -> Certificate.PrivateKey { Certificate.PrivateKey(P256.Signing.PrivateKey()) }
+
+    private static func distinguishedName(_ commonName: String, in cluster: String) throws -> DistinguishedName {
+        try DistinguishedName {
+            OrganizationName(cluster)
+            CommonName(commonName)
+        }
     }
 }
 
-// MARK: - The system's library
-
-extension CertificateAuthority {
-    private typealias Extensions = [(number: Int, value: String)]
-
-    /// The reason why libcrypto has made no certificate.
-    private enum Refusal: Error {
-        case notPEM
-        case otherKey
-        case failed
-    }
-
-    private static let textMax = 16_384
-
-    private static func checkLibrary() throws(CertificateProblem) {
-        guard lockstep_crypto_load() == 0 else {
-            throw CertificateProblem(
-                "libcrypto, which makes certificates, is not installed or too old. Install it: apt-get install libssl3")
-        }
-    }
-
-    private static func makeKey() throws(CertificateProblem) -> String {
-        try checkLibrary()
-        var text = [CChar](repeating: 0, count: textMax)
-        guard lockstep_key_make(&text, text.count) > 0 else { throw CertificateProblem("libcrypto makes no key.") }
-        return string(text)
-    }
-
-    private static func makeCertificate(
-        for key: String, organization: String, name: String, valid: Range<Int>, _ extensions: Extensions,
-        by issuer: (certificate: String, key: String)? = nil
-    ) throws(CertificateProblem) -> String {
-        try checkLibrary()
-        do throws(Refusal) {
-            return try sign(for: key, organization: organization, name: name, valid: valid, extensions, by: issuer)
-        } catch {
-            throw CertificateProblem("libcrypto makes no certificate for \"\(name)\".")
-        }
-    }
-
-    private static func sign(
-        for key: String, organization: String, name: String, valid: Range<Int>, _ extensions: Extensions,
-        by issuer: (certificate: String, key: String)?
-    ) throws(Refusal) -> String {
-        // libcrypto reads these copies before this returns.
-        let values = extensions.map { strdup($0.value) }
-        defer { values.forEach { free($0) } }
-        var list = zip(extensions, values).map {
-            lockstep_certificate_extension(number: Int32($0.number), value: UnsafePointer($1))
-        }
-        list.append(lockstep_certificate_extension(number: 0, value: nil))
-        var text = [CChar](repeating: 0, count: textMax)
-        let result = organization.withCString { organization in
-            name.withCString { name in
-                list.withUnsafeBufferPointer { list in
-                    var wanted = lockstep_certificate(
-                        organization: organization, name: name, valid_from: Int64(valid.lowerBound),
-                        valid_until: Int64(valid.upperBound), extensions: list.baseAddress)
-                    return lockstep_certificate_make(
-                        &wanted, key, issuer?.certificate, issuer?.key, &text, text.count)
-                }
-            }
-        }
-        switch result {
-        case 1...: return string(text)
-        case -EINVAL: throw .notPEM
-        case -EKEYREJECTED: throw .otherKey
-        default: throw .failed
-        }
-    }
-
-    private static func string(_ text: [CChar]) -> String {
-        String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-    }
+extension Date {
+    fileprivate init(seconds: Int) { self.init(timeIntervalSince1970: Double(seconds)) }
 }

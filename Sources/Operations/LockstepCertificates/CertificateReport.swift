@@ -1,5 +1,7 @@
+import FoundationEssentials
 import Lockstep
 import SwiftASN1
+import X509
 
 /// The names and the validity of a certificate.
 package struct CertificateReport: Sendable {
@@ -7,6 +9,7 @@ package struct CertificateReport: Sendable {
     package let nodes: [NodeIdentity]
     /// The cluster of an authority that ``CertificateAuthority`` has made; nil for any other certificate.
     package let cluster: String?
+    /// True if the certificate's key may sign other certificates.
     package let isAuthority: Bool
     /// The validity period, in seconds since 1970.
     package let validFrom: Int
@@ -14,22 +17,31 @@ package struct CertificateReport: Sendable {
 
     /// Reads the first certificate of a file.
     package init(at path: String) throws(CertificateProblem) {
-        guard let report = CertificateReport(pem: try CredentialFile(path).read()) else {
-            throw CertificateProblem("\(path) is not a certificate in PEM: name another file.")
-        }
-        self = report
+        self.init(try CredentialFile(path).readCertificate())
     }
 
-    /// Reads the first certificate of a text; nil if there is none.
-    init?(pem text: String) {
-        // The callers name the file in an error of their own, which says more than the parser's error.
-        guard let document = try? PEMDocument.parseMultiple(pemString: text).first,
-            let fields = try? CertificateFields(document.derBytes)
-        else { return nil }
-        nodes = fields.uris.compactMap(NodeIdentity.init(uri:))
-        cluster = fields.isAuthority && fields.name == CertificateAuthority.name ? fields.organization : nil
-        isAuthority = fields.isAuthority
-        validFrom = fields.validFrom
-        validUntil = fields.validUntil
+    init(_ certificate: Certificate) {
+        // A malformed extension grants nothing, like an absent one.
+        let alternativeNames = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
+        let constraints = (try? certificate.extensions.basicConstraints) ?? .notCertificateAuthority
+
+        nodes = alternativeNames.compactMap { name in
+            guard case .uniformResourceIdentifier(let uri) = name else { return nil }
+            return NodeIdentity(uri: uri)
+        }
+        isAuthority = constraints != .notCertificateAuthority
+        let subject = certificate.subject
+        let isOurs = isAuthority && subject.text(of: .RDNAttributeType.commonName) == CertificateAuthority.commonName
+        cluster = isOurs ? subject.text(of: .RDNAttributeType.organizationName) : nil
+        validFrom = Int(certificate.notValidBefore.timeIntervalSince1970)
+        validUntil = Int(certificate.notValidAfter.timeIntervalSince1970)
+    }
+}
+
+extension DistinguishedName {
+    /// Returns the value of an attribute; nil if the name lacks the attribute, or the value is not a text.
+    fileprivate func text(of type: ASN1ObjectIdentifier) -> String? {
+        guard let attribute = joined().first(where: { $0.type == type }) else { return nil }
+        return String(attribute.value)
     }
 }

@@ -7,7 +7,6 @@
 #error "Lockstep runs on Linux only, for now."
 #endif
 
-#include "lockstep_certificate.h"
 #include "lockstep_core.h"
 #include "lockstep_crash.h"
 #include "lockstep_disk.h"
