@@ -186,7 +186,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.5.0"),
         .package(url: "https://github.com/apple/swift-nio.git", from: "2.81.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.30.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl.git", from: "2.37.6"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.6.0"),
     ]
         + (syntaxFolder == nil
@@ -211,7 +211,7 @@ let package = Package(
         .swift(
             "Core/LockstepNetwork",
             [
-                "CLockstep", "Lockstep", .target(name: "LockstepCertificates", condition: .when(traits: ["TLS"])),
+                "CLockstep", "Lockstep",
                 "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS,
             ]),
 
@@ -221,7 +221,8 @@ let package = Package(
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift(
-            "Libraries/LockstepByzantine", ["CLockstep", "Lockstep", "LockstepNetwork", .logging, .nioCore, .nioPosix],
+            "Libraries/LockstepByzantine",
+            ["CLockstep", "Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .c("Libraries/CLockstepTesting"),
         .swift(
@@ -235,7 +236,7 @@ let package = Package(
             "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
             libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
         .swift(
-            "Services/LockstepStore", ["CLockstepLua", "Lockstep", "LockstepShards"],
+            "Services/LockstepStore", ["CLockstepLua", "Lockstep", "LockstepShards", .crypto],
             resources: [.embedInCode("Scripts/prelude.lua")]),
         .swift("Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", .deque]),
         .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
@@ -253,12 +254,12 @@ let package = Package(
             ]),
         .swift(
             "Services/LockstepKafka",
-            ["Lockstep", "LockstepCollections", "LockstepServing", "LockstepStreams", .nioCore]),
+            ["Lockstep", "LockstepCollections", "LockstepNetwork", "LockstepServing", "LockstepStreams", .nioCore]),
 
         // Operations: the command, and what runs a cluster in production.
         .swift("Operations/LockstepServiceLifecycle", ["Lockstep", .serviceLifecycle]),
         .swift("Operations/LockstepSettings", ["Lockstep", .configuration]),
-        .swift("Operations/LockstepCertificates", ["CLockstep", "Lockstep", .asn1, .crypto, .x509]),
+        .swift("Operations/LockstepCertificates", ["Lockstep", .asn1, .crypto, .x509]),
         .swift("Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", .deque, .logging]),
         .swift(
             "Operations/LockstepMonitoring",

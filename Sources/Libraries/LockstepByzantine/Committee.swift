@@ -43,7 +43,6 @@ public struct Committee: Sendable, Hashable, Codable {
     func leader(of view: UInt64) -> String { parties[Int(view % UInt64(parties.count))].name }
 
     func check() throws(ByzantineError) {
-        try Cryptography.load()
         guard (4...64).contains(parties.count) else {
             throw ByzantineError(
                 .invalidConfiguration,

@@ -16,7 +16,7 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
 
     /// Creates a client.
     ///
-    /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the committee is not valid, or the host has no libcrypto.
+    /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the committee is not valid.
     public init(of committee: Committee) async throws {
         try committee.check()
         let loop = MultiThreadedEventLoopGroup.singleton.next()

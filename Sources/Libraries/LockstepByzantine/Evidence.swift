@@ -80,11 +80,9 @@ public struct Evidence: Sendable, Hashable, Codable {
     /// The two statements.
     public var statements: [Statement] { [first.statement, second.statement] }
 
-    /// Checks the evidence with the public keys alone, and returns the party that has lied. Returns nil if the evidence proves nothing, or
-    /// if the host has no libcrypto.
+    /// Checks the evidence with the public keys alone, and returns the party that has lied. Returns nil if the evidence proves nothing.
     public func culprit(in committee: Committee) -> Committee.Party? {
-        // Evidence that cannot be checked accuses no party.
-        guard (try? Cryptography.load()) != nil, Validator(Constitution(committee)).proves(self) else { return nil }
+        guard Validator(Constitution(committee)).proves(self) else { return nil }
         return committee.parties[first.party]
     }
 }

@@ -1,4 +1,5 @@
-import CLockstep
+import Crypto
+import FoundationEssentials
 import Lockstep
 
 /// The public Ed25519 key of a party or a client (RFC 8032). Its text, and its `Codable` form, is 64 hexadecimal digits.
@@ -42,33 +43,32 @@ public struct PublicKey: Sendable, Hashable, Comparable, Codable, LosslessString
 public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
     /// The key by which others check this key's signatures.
     public let publicKey: PublicKey
-    fileprivate let seed: [UInt8]
+    fileprivate let key: Curve25519.Signing.PrivateKey
 
     /// Creates a new random key.
-    ///
-    /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the host has no libcrypto.
-    public init() throws(ByzantineError) {
-        try self.init(secret: (0..<32).map { _ in UInt8.random(in: 0...255) }.hexadecimal)
-    }
+    public init() { self.init(Curve25519.Signing.PrivateKey()) }
 
     /// Reads a key from its ``secret``.
     ///
-    /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the text is malformed, or the host has no libcrypto.
+    /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the text is malformed.
     public init(secret: String) throws(ByzantineError) {
-        try Cryptography.load()
-        var key = [UInt8](repeating: 0, count: 32)
-        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }), seed.count == 32,
-            lockstep_ed25519_public_key(seed, &key) == 0
+        // The library's only objection is a wrong length, which the error below explains.
+        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }),
+            let key = try? Curve25519.Signing.PrivateKey(rawRepresentation: seed)
         else {
             throw ByzantineError(
                 .invalidConfiguration, "A private key must be 64 hexadecimal digits. Use the `secret` of a key.")
         }
-        self.seed = seed
-        publicKey = PublicKey(bytes: key)
+        self.init(key)
+    }
+
+    private init(_ key: Curve25519.Signing.PrivateKey) {
+        self.key = key
+        publicKey = PublicKey(bytes: Array(key.publicKey.rawRepresentation))
     }
 
     /// The key as 64 hexadecimal digits. Keep the text in a file that only its owner can read.
-    public var secret: String { seed.hexadecimal }
+    public var secret: String { Array(key.rawRepresentation).hexadecimal }
 
     /// A text that names the public key.
     public var description: String { "the private key of \(publicKey)" }
@@ -80,34 +80,30 @@ public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
 /// A SHA-256 hash.
 package typealias Digest = [UInt8]
 
-/// Hashes and signatures, from the system's libcrypto. The simulator has quicker signatures.
+/// Hashes and signatures, from swift-crypto. The simulator has quicker signatures.
 package struct Cryptography: Sendable {
     package typealias Sign = @Sendable (_ text: [UInt8]) -> [UInt8]
     package typealias Verify = @Sendable (_ signature: [UInt8], _ text: [UInt8], _ key: [UInt8]) -> Bool
 
-    package static func load() throws(ByzantineError) {
-        guard lockstep_signature_load() != 0 else { return }
-        throw ByzantineError(
-            .invalidConfiguration, "Signatures need libcrypto (OpenSSL 1.1.1 or 3). Install it: `apt install libssl3`.")
-    }
-
     /// Hashes a header and a body. The header must tell the purpose of the hash, and its own length.
     package static func hash(_ header: [UInt8], _ body: [UInt8]) -> Digest {
-        var hash = Digest(repeating: 0, count: 32)
-        lockstep_sha256(&hash, 0, header, header.count, body, body.count)
-        return hash
+        var hash = SHA256()
+        header.withUnsafeBytes { hash.update(bufferPointer: $0) }
+        body.withUnsafeBytes { hash.update(bufferPointer: $0) }
+        return hash.finalize().withUnsafeBytes { Digest($0) }
     }
 
     package static let verify: Verify = { signature, text, key in
-        signature.count == 64 && key.count == 32 && lockstep_ed25519_verify(key, text, text.count, signature) == 0
+        // The key may come from a liar. A key of a wrong length has signed nothing.
+        guard let key = try? Curve25519.Signing.PublicKey(rawRepresentation: key) else { return false }
+        return key.isValidSignature(signature, for: text)
     }
 
-    package static func signing(with key: PrivateKey) -> Sign {
+    package static func signing(with privateKey: PrivateKey) -> Sign {
         { text in
-            var signature = [UInt8](repeating: 0, count: 64)
-            // libcrypto fails only without memory. The signature is then invalid, and the message counts as lost.
-            _ = lockstep_ed25519_sign(key.seed, text, text.count, &signature)
-            return signature
+            // If signing fails, the signature is invalid, and the protocol repairs the message like a lost one.
+            guard let signature = try? privateKey.key.signature(for: text) else { return [] }
+            return Array(signature)
         }
     }
 }

@@ -52,7 +52,7 @@ struct GatewayTests {
         let port = try Port()
         defer { port.close() }
         let messages = [.request(port.all.request(1, of: 0)), port.all.vote(Statement(.wish, view: 1), by: 0)]
-        for key in [nil, try PrivateKey(), port.all.clients[1]] { try port.call(as: key, messages) }
+        for key in [nil, PrivateKey(), port.all.clients[1]] { try port.call(as: key, messages) }
         try port.call(as: port.all.keys[0], to: 2, messages)
         #expect(port.gateway.inbox.take() == [])
         try port.call(as: port.all.clients[0], messages + messages)

@@ -7,7 +7,7 @@ struct TestCommittee {
     var rules: Constitution
 
     init() throws {
-        (keys, clients) = (try (0..<4).map { _ in try PrivateKey() }, try (0..<30).map { _ in try PrivateKey() })
+        (keys, clients) = ((0..<4).map { _ in PrivateKey() }, (0..<30).map { _ in PrivateKey() })
         committee = Committee(
             "test", parties: keys.enumerated().map { .init("p\($0)", key: $1.publicKey, at: []) },
             clients: Set(clients.map(\.publicKey)))

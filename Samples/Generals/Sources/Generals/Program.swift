@@ -24,8 +24,8 @@ struct Program {
 
     static func main() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
-        let keys = try names.map { _ in try PrivateKey() }
-        let queen = try PrivateKey()
+        let keys = names.map { _ in PrivateKey() }
+        let queen = PrivateKey()
 
         /// Returns the committee as somebody sees it who has these ports for the generals. Nobody listens at port 9.
         func committee(_ ports: Int...) -> Committee {
@@ -88,7 +88,7 @@ struct Program {
     {
         var configuration = NodeConfiguration(
             cluster: "\(name)-\(host)", name: name, expecting: 1, dataDirectory: folder.appending(path: name).path)
-        configuration.key = .secret(Array(try PrivateKey().secret.utf8))
+        configuration.key = .secret(Array(PrivateKey().secret.utf8))
         let node = try await Node.join(configuration)
         let printed = Mutex<Set<Statement>>([])
         let party = try await Party(

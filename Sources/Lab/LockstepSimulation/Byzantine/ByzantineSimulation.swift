@@ -72,7 +72,6 @@ package final class ByzantineSimulation {
 
     package init(seed: UInt64, flaw: ByzantineFlaw? = nil, isTraced: Bool = false) {
         var random = SeededRandom(seed: seed)
-        try? Cryptography.load()
         partyCount = flaw == nil && random.oneIn(8) ? random.pick([5, 7]) : 4
         let committee = Committee(
             "simulated", parties: (0..<partyCount).map { .init("\($0)", key: PublicKey(bytes: [UInt8($0)]), at: []) },

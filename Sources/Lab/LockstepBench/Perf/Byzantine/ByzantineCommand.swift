@@ -36,7 +36,7 @@ struct ByzantineCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let keys = try (0..<clients).map { _ in try PrivateKey() }
+        let keys = (0..<clients).map { _ in PrivateKey() }
         let checks = try await measureChecks(with: keys[0])
         let (latency, rate) = try await measureParties(keys)
         let folder = try TemporaryFolder()
@@ -96,7 +96,7 @@ struct ByzantineCommand: AsyncParsableCommand {
 
     private func measureParties(_ clientKeys: [PrivateKey]) async throws -> (latency: UInt64, rate: UInt64) {
         let folder = try TemporaryFolder()
-        let keys = try (0..<4).map { _ in try PrivateKey() }
+        let keys = (0..<4).map { _ in PrivateKey() }
         // A loopback address of its own keeps the ports free.
         let host = "127.\((0..<3).map { _ in "\(Int.random(in: 1...254))" }.joined(separator: "."))"
         let committee = Committee(
