@@ -305,7 +305,7 @@ let package = Package(
             "Lab/LockstepDemo",
             [
                 "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepMonitoring", "LockstepTesting",
-                .logging,
+                .argumentParser, .logging,
             ]),
         .swift(
             "Lab/LockstepBench",
