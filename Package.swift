@@ -322,6 +322,7 @@ let package = Package(
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
                 "LockstepShards", "LockstepSimulation", .argumentParser,
             ]),
+        .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
         // Tests.
         .tests(
@@ -382,13 +383,19 @@ let package = Package(
             ]),
         .tests(
             "Operations/LockstepMonitoringTests",
-            ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"]),
+            ["Lockstep", "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix]),
         .tests(
             "Operations/LockstepCommandTests",
             [
-                "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepConsole",
-                "LockstepDemo", "LockstepFleet", "LockstepLab", "LockstepLog", "LockstepNetwork", "LockstepSettings",
-                "LockstepShards", "LockstepStore", "LockstepTesting", .configuration,
+                "CLockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepDemo",
+                "LockstepLog", "LockstepNetwork", "LockstepSettings", "LockstepShards", "LockstepStore",
+                "LockstepTesting", "LockstepTestSupport", .configuration,
+            ]),
+        .tests(
+            "Lab/LockstepLabTests",
+            [
+                "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet",
+                "LockstepLab", "LockstepTesting", "LockstepTestSupport",
             ]),
     ]
 )

@@ -1,3 +1,4 @@
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 
@@ -16,19 +17,6 @@ struct CommandLineTests {
             #expect(!listed.contains(other) && !listed.contains("fleet-member"))
         }
         #expect(try await CommandRun("demo", "--help").text.contains("--kill"))
-    }
-
-    @Test(
-        "The demo rejects an option that is out of range",
-        arguments: [
-            ["--members", "0"], ["--members", "65"], ["--seconds", "0"], ["--callers", "0"],
-            ["--callers", "1025"],
-        ])
-    func demoRejectsOptionOutOfRange(arguments: [String]) async throws {
-        let run = try await CommandRun("demo", arguments[0], arguments[1])
-        #expect(run.status == .code(64))
-        #expect(run.text.contains("\(arguments[0]) must be from 1 to "), "\(run.text)")
-        #expect(run.text.contains("not \(arguments[1])."), "\(run.text)")
     }
 
     @Test("An unknown option or command exits with code 64")

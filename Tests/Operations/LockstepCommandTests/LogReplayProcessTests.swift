@@ -1,7 +1,7 @@
 import Foundation
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

@@ -1,5 +1,6 @@
 import Distributed
 import Foundation
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

@@ -1,5 +1,6 @@
 import Distributed
 import LockstepShards
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

@@ -1,13 +1,11 @@
 import Foundation
 import Glibc
 import LockstepConsole
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 
-@testable import LockstepBench
 @testable import LockstepCommand
-@testable import LockstepDemo
-@testable import LockstepFleet
 
 /// The built program, and a demonstration for it to look at.
 @Suite("The status command", .serialized)

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepTestSupport
 import Testing
 
 @testable import Lockstep

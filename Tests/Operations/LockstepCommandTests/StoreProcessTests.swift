@@ -1,6 +1,7 @@
 import Glibc
 import Lockstep
 import LockstepStore
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

@@ -1,18 +1,14 @@
 import Lockstep
 import LockstepTesting
+import NIOCore
 import NIOHTTP1
+import NIOPosix
 import Testing
 
-@testable import LockstepBench
 @testable import LockstepMonitoring
 
 @Suite("The monitoring port", .timeLimit(.minutes(1)))
 struct MonitoringPortTests {
-    private final class Idle {
-        let socket: PlainSocket
-        init(_ address: NodeAddress) throws { socket = try .connected(to: address) }
-    }
-
     private func withNode(at address: NodeAddress = "127.0.0.1:0", _ body: (Node, NodeAddress) async throws -> Void)
         async throws
     {
@@ -40,8 +36,8 @@ struct MonitoringPortTests {
     @Test("A hundred idle connections do not keep a health check out")
     func idleConnections() async throws {
         try await withNode { _, address in
-            let idle = try (0..<100).map { _ in try Idle(address) }
-            defer { withExtendedLifetime(idle) {} }
+            let idle = try await address.openConnections(100)
+            defer { for channel in idle { channel.close(promise: nil) } }
             #expect(try await address.answer(to: "GET /health/live HTTP/1.0\r\n\r\n").hasSuffix("ok\n"))
         }
     }
@@ -60,8 +56,8 @@ struct MonitoringPortTests {
         defer { port.close() }
         async let slow = port.address.answer(to: "GET /slow HTTP/1.1\r\n\r\n")
         for await _ in asked.stream {}
-        let idle = try (0..<100).map { _ in try Idle(port.address) }
-        defer { withExtendedLifetime(idle) {} }
+        let idle = try await port.address.openConnections(100)
+        defer { for channel in idle { channel.close(promise: nil) } }
         // The port accepts connections in order, so it has all idle ones by now.
         #expect(try await port.address.answer(to: "GET / HTTP/1.1\r\n\r\n").hasSuffix("ok\n"))
         // The last request may still be open.
@@ -80,8 +76,27 @@ struct MonitoringPortTests {
 }
 
 extension NodeAddress {
+    /// Opens connections one after the other, and sends nothing on them.
+    fileprivate func openConnections(_ count: Int) async throws -> [any Channel] {
+        var channels: [any Channel] = []
+        for _ in 0..<count { channels.append(try await bootstrap.connect(host: host, port: port).get()) }
+        return channels
+    }
+
     /// Sends a request, and returns the answer with its head.
     fileprivate func answer(to request: String) async throws -> String {
-        String(decoding: try await ask(request, into: [UInt8]()) { $0 += $1 }.answer, as: UTF8.self)
+        let connection = try await bootstrap.connect(host: host, port: port) { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+            }
+        }
+        return try await connection.executeThenClose { inbound, outbound in
+            try await outbound.write(ByteBuffer(string: request))
+            var answer = ByteBuffer()
+            for try await piece in inbound { answer.writeImmutableBuffer(piece) }
+            return String(buffer: answer)
+        }
     }
+
+    private var bootstrap: ClientBootstrap { ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton) }
 }

@@ -6,12 +6,10 @@ import LockstepProcesses
     import Lockstep
     import LockstepCertificates
     import LockstepTesting
+    import LockstepTestSupport
     import Testing
 
-    @testable import LockstepBench
     @testable import LockstepCommand
-    @testable import LockstepDemo
-    @testable import LockstepFleet
 
     @Suite("The certificate command")
     struct CertificateCommandTests {

@@ -2,10 +2,7 @@ import Foundation
 import LockstepConsole
 import Testing
 
-@testable import LockstepBench
 @testable import LockstepCommand
-@testable import LockstepDemo
-@testable import LockstepFleet
 
 @Suite("The doctor's findings")
 struct FindingTests {

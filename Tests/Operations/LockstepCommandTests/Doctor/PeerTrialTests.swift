@@ -1,6 +1,7 @@
 import Lockstep
 import LockstepFabric
 import LockstepSettings
+import LockstepTestSupport
 import Testing
 
 @testable import LockstepCommand

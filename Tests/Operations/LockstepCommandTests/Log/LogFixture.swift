@@ -1,6 +1,7 @@
 import Foundation
 import Lockstep
 import LockstepLog
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

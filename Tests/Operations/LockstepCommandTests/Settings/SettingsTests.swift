@@ -1,6 +1,5 @@
 import Foundation
 import Lockstep
-import LockstepFleet
 import LockstepProcesses
 import LockstepSettings
 import Testing

@@ -3,8 +3,6 @@ import Glibc
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("The fleet's account of updates")

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

@@ -1,6 +1,7 @@
 import Glibc
 import LockstepConsole
 import LockstepFleet
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 

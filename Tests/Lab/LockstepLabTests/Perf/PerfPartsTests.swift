@@ -2,8 +2,6 @@ import LockstepConsole
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("Perf messages")

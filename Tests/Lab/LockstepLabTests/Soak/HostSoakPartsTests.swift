@@ -1,5 +1,6 @@
 import Glibc
 import LockstepConsole
+import LockstepTestSupport
 import Testing
 
 @testable import LockstepBench

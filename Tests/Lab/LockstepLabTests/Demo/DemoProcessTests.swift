@@ -1,4 +1,5 @@
 import Glibc
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 
@@ -79,6 +80,19 @@ struct DemoProcessTests {
         }
     }
 
+    @Test(
+        "The demo rejects an option that is out of range",
+        arguments: [
+            ["--members", "0"], ["--members", "65"], ["--seconds", "0"], ["--callers", "0"],
+            ["--callers", "1025"],
+        ])
+    func demoRejectsOptionOutOfRange(arguments: [String]) async throws {
+        let run = try await CommandRun("demo", arguments[0], arguments[1])
+        #expect(run.status == .code(64))
+        #expect(run.text.contains("\(arguments[0]) must be from 1 to "), "\(run.text)")
+        #expect(run.text.contains("not \(arguments[1])."), "\(run.text)")
+    }
+
     // MARK: - Parts
 
     private func membersAtWork(in demo: ChildProcess) async throws -> [(name: Substring, process: Int32)] {
@@ -100,5 +114,13 @@ struct DemoProcessTests {
 
     private func expectGone(_ processes: [Int32]) {
         for process in processes { #expect(kill(process, 0) == -1 && errno == ESRCH, "\(process) is there") }
+    }
+}
+
+extension CommandRun {
+    /// The rows of the table at the end of a demonstration, as words.
+    fileprivate var table: [[Substring]] {
+        let body = lines.drop { !$0.hasPrefix("member ") }.dropFirst().prefix { !$0.isEmpty }
+        return body.map { $0.split(separator: " ") }
     }
 }

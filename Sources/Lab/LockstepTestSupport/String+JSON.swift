@@ -3,7 +3,7 @@ import Foundation
 extension String {
     /// Returns true if this text is a JSON object with the given members, such as `"lost":0,"wrong":0`, in any order.
     /// Numbers may differ by rounding.
-    func hasMembers(_ members: String) -> Bool {
+    package func hasMembers(_ members: String) -> Bool {
         func parse(_ text: String) -> [String: Any]? {
             (try? JSONSerialization.jsonObject(with: Data(text.utf8))) as? [String: Any]
         }

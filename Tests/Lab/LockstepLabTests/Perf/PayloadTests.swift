@@ -1,8 +1,6 @@
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("Benchmark payloads")

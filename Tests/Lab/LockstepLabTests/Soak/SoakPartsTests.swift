@@ -1,10 +1,9 @@
 import LockstepConsole
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("Fault waves of the soak test")

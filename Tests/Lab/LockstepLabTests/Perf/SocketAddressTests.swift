@@ -3,8 +3,6 @@ import LockstepConsole
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("Socket addresses")

@@ -1,9 +1,8 @@
 import LockstepConsole
+import LockstepTestSupport
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 @Suite("The report of perf fabric")

@@ -1,12 +1,11 @@
 import Foundation
 import Glibc
 import Lockstep
+import LockstepTestSupport
 import LockstepTesting
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 /// Members that are started by hand, as on several hosts. Here they are on one, with a port each.

@@ -2,8 +2,6 @@ import Glibc
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepCommand
-@testable import LockstepDemo
 @testable import LockstepFleet
 
 /// Each kind of thing that members share, with histories that it may have and such that it must not have.
