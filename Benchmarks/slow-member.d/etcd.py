@@ -5,7 +5,7 @@ import contextlib
 import http.client
 import json
 
-from cluster import CLIENT_PORT, PEER_PORT, Cluster
+from harness.cluster import CLIENT_PORT, PEER_PORT, Cluster
 
 
 class EtcdClient:

@@ -9,11 +9,13 @@ import sys
 import time
 from collections.abc import Callable
 
-import lasting_faults as faults
-from cluster import StoreCluster
 from etcd import EtcdCluster
-from isolation import in_processes, isolate, run
-from load import LARGE_VALUE_BYTES, REGAINED_SHARE, PacedWriters
+
+from harness import faults
+from harness.cluster import StoreCluster
+from harness.load import LARGE_VALUE_BYTES, REGAINED_SHARE, PacedWriters
+from harness.namespaces import isolate
+from harness.processes import in_processes, run
 
 # The goal: the healthy nodes regain their speed within this time, and no write at them waits longer than the next.
 RECOVERY_SECONDS = 5

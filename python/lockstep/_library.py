@@ -171,7 +171,7 @@ def library() -> ctypes.CDLL:
     try:
         loaded = ctypes.CDLL(str(path))
     except OSError as error:
-        raise errors.LockstepError("unsupportedHost", f"{error}. Install the wheel that `scripts/wheel` builds.") from None
+        raise errors.LockstepError("unsupportedHost", f"{error}. Install the wheel that `scripts/build --wheel` builds.") from None
     for name, (result, *parameters) in SIGNATURES.items():
         function = getattr(loaded, f"lockstep_{name}")
         function.restype = result
