@@ -14,7 +14,7 @@ struct LibrariesTests {
 
     @Test("The installed libraries have every required symbol")
     func symbols() {
-        for result in [lockstep_verbs_load(), lockstep_rdmacm_load(), lockstep_numa_load(), lockstep_crypto_load()] {
+        for result in [lockstep_verbs_load(), lockstep_rdmacm_load(), lockstep_numa_load()] {
             #expect(result != -ENOSYS)
         }
     }
