@@ -47,7 +47,7 @@ struct SimCommand: AsyncParsableCommand {
             """
             Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
             wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
-            \(ShardFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
+            \(ShardBug.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
             \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --byzantine: \
             \(ByzantineFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
@@ -127,7 +127,7 @@ struct SimCommand: AsyncParsableCommand {
         case recovery(Rules, ClusterFaults)
         case lasting(Rules)
         case coordination(CoordinationFlaw?, ClusterFaults)
-        case shards(ShardFlaw?, ClusterFaults)
+        case shards(ShardBug?, ClusterFaults)
         case collectives(CollectiveFlaw?, ClusterFaults)
         case byzantine(ByzantineFlaw?)
     }

@@ -98,7 +98,7 @@ func hostAccounts(
     var handles: [Accounts.Sharded] = []
     for node in nodes {
         handles.append(
-            try await node.host("accounts", shards: shards, placement: placement, options: options) {
+            try await node.hostChecked("accounts", shards: shards, placement: placement, options: options) {
                 Accounts(actorSystem: $0)
             })
     }

@@ -53,7 +53,8 @@ struct KeyTests {
 
     @Test("A keyed map has the entries and the encoding of a dictionary")
     func keyedMap() throws {
-        var (map, plain) = (KeyedMap<String, Int>(), [String: Int]())
+        var map = KeyedMap<String, Int>()
+        var plain: [String: Int] = [:]
         for number in 0..<5000 {
             let key = "{\(number % 40)}\(number % 700)"
             if number % 7 == 0 {

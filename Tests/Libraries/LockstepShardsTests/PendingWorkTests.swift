@@ -142,7 +142,8 @@ struct PendingWorkTests {
     func waitingCall() async throws {
         let call = try EncodedCall(ActorSchema.number(of: "remind(_:)")) { try $0.add(["ann"]) }
         let shard = Shard()
-        shard.state.holds[1, default: SlotHold()].queue.append(Errand(call: call, caller: .timer, keys: [1]))
+        shard.state.holds[1, default: SlotHold()].queue.append(
+            CrossShardTransaction(call: call, caller: .timer, keys: [1]))
         var writer = StateWriter()
         shard.writeState(to: &writer)
         var reader = try StateReader(writer.finish().encoded())

@@ -15,8 +15,8 @@ struct ShardSimulationTests {
         #expect(counts.count == 9 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
     }
 
-    @Test("The checkers notice each rule that is taken out", arguments: ShardFlaw.allCases)
-    func notices(flaw: ShardFlaw) {
+    @Test("The checkers notice each rule that is taken out", arguments: ShardBug.allCases)
+    func notices(flaw: ShardBug) {
         #expect((1...200).contains { ShardSimulation(seed: $0, faults: [], flaw: flaw).run().violation != nil })
     }
 }

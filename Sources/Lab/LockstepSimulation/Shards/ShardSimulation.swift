@@ -9,11 +9,11 @@ import LockstepTesting
 package struct ShardSimulation: Sendable {
     private let seed: UInt64
     private let faults: ClusterFaults
-    private let flaw: ShardFlaw?
+    private let flaw: ShardBug?
     private let isTraced: Bool
 
     /// - Parameter flaw: A rule to take out, to see that the checkers notice.
-    package init(seed: UInt64, faults: ClusterFaults = .all, flaw: ShardFlaw? = nil, isTraced: Bool = false) {
+    package init(seed: UInt64, faults: ClusterFaults = .all, flaw: ShardBug? = nil, isTraced: Bool = false) {
         self.seed = seed
         self.faults = faults
         self.flaw = flaw
@@ -103,7 +103,7 @@ struct ShardSetup: Sendable {
     let durable: DurableSetup?
     private(set) var tuning = ShardTuning()
 
-    init(_ random: inout SeededRandom, flaw: ShardFlaw?) {
+    init(_ random: inout SeededRandom, flaw: ShardBug?) {
         firstCount = random.pick(1...ShardWorkload.shardsMax)
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
@@ -117,7 +117,7 @@ struct ShardSetup: Sendable {
         }
         tuning.partEntries = 1
         tuning.partSlots = 16_384
-        tuning.flaw = flaw
+        tuning.injectedBug = flaw
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
 
@@ -145,7 +145,7 @@ extension ClusterScenario {
 
 extension SimulationCampaign {
     /// Runs of shards, with faults.
-    package init(seeds: Range<UInt64>, shardsWith faults: ClusterFaults, flaw: ShardFlaw? = nil) {
+    package init(seeds: Range<UInt64>, shardsWith faults: ClusterFaults, flaw: ShardBug? = nil) {
         self.init(seeds: seeds) { ShardSimulation(seed: $0, faults: faults, flaw: flaw).run().outcome }
     }
 }

@@ -98,6 +98,13 @@ private final class ShardProgram: Program, @unchecked Sendable {
 
     private func run() async {
         var tuning = workload.setup.tuning
+        // An injected bug must be found by the checkers of the calls, so the invariants stay out of such a run.
+        if tuning.injectedBug == nil {
+            tuning.reportViolation = { [weak self] violation in
+                guard let self, isAlive else { return }
+                world.report(Violation(.integrity, violation.description))
+            }
+        }
         guard workload.isUpgraded(engine.process) else {
             return await run(KeyedChronicle.Sharded.self, tuning) { KeyedChronicle(actorSystem: $0) }
         }

@@ -111,7 +111,10 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     struct Iterator: IteratorProtocol {
         @usableFromInline let root: Node
         @usableFromInline var leaf: ContiguousArray<Node.Entry> = []
-        @usableFromInline var (slot, rank) = (0, 0)
+        /// The index of the next entry in ``leaf``.
+        @usableFromInline var slot = 0
+        /// The rank of the next entry in the whole tree.
+        @usableFromInline var rank = 0
 
         @inlinable init(_ tree: Tree) { root = tree.root }
 

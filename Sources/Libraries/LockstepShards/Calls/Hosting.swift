@@ -1,5 +1,15 @@
 import Logging
 
+/// The settings with which shards are hosted and called.
+private enum ShardDefaults {
+    /// The size of a shard's rings. It is small, because a member may host hundreds of shards.
+    static let ringBytes = 1 << 16
+    /// The number of poller partitions, which the shards take in turn.
+    static let pollerPartitions = 8
+    /// The time between two looks for a client's unused sessions. An open session costs its shard updates.
+    static let idleSessionTime = Duration.seconds(5)
+}
+
 extension Node {
     /// Hosts an actor in shards, and returns the handle that calls it by key.
     ///
@@ -37,6 +47,17 @@ extension Node {
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
+        try await host(
+            name, shards: shards, placement: placement, options: options, tuning: ShardTuning(), performing: perform,
+            make)
+    }
+
+    /// Hosts an actor in shards, with the settings that only tests change.
+    func host<Replica: ReplicatedActor>(
+        _ name: GroupID, shards: Int, placement: ReplicaPlacement, options: GroupOptions, tuning: ShardTuning,
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
         // The map cannot be asked while a mirror's fence is closed, and a shard that stays unhosted counts as dropped by the release.
         let existing = { () async throws -> Int? in
             let begun = self.begunDurableGroups
@@ -44,9 +65,7 @@ extension Node {
             try await self.checkRelease(of: indices, in: name, make)
             return indices.last.map { $0 + 1 }
         }
-        let shards = try await Shards.host(
-            name, count: shards, existing: existing, on: self, options, ShardTuning(), make
-        ) {
+        let shards = try await Shards.host(name, count: shards, existing: existing, on: self, options, tuning, make) {
             group, options, make in
             try await self.host(group, placement: placement, options: options, performing: perform, make)
         }
@@ -92,16 +111,16 @@ extension Client {
         try await open(name, schema, keepingSessions: true)
     }
 
-    private func open<Replica>(_ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws -> Shards<
-        Replica
-    > {
+    private func open<Replica>(
+        _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
+    ) async throws -> Shards<Replica> {
         let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
         let groups = ShardGroups<Replica>(map: try await openMap(), openMap: openMap) { shard in
             try await self.open(name.shard(shard), schema, through: .key(name.shard(shard).name))
         }
         if !keepingSessions {
             Task.detached { [weak groups] in
-                repeat { try await sleep(for: .seconds(5)) } while groups?.closeUnused() != nil
+                repeat { try await sleep(for: ShardDefaults.idleSessionTime) } while groups?.closeUnused() != nil
             }
         }
         return Shards(name, groups, timeout: configuration.callTimeout)
@@ -117,9 +136,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
     ///   runs after the map is hosted, because only then has the node erased the logs of deleted groups.
     package static func host(
         _ name: GroupID, count: Int, existing: () async throws -> Int? = { nil }, on host: some GroupHost,
-        _ options: GroupOptions,
-        _ tuning: ShardTuning,
-        _ make: @escaping Make,
+        _ options: GroupOptions, _ tuning: ShardTuning, _ make: @escaping Make,
         hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
     ) async throws -> Shards {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
@@ -129,10 +146,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 "`usesCanary` is true; shards have no canary, because a skipped update could lose keys. Leave it out.")
         }
         var common = options
-        common.ringBytes = options.ringBytes ?? 1 << 16
+        common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
         let open: ShardGroups<Replica>.Open = { [common] shard in
             var options = common
-            options.poller = common.poller ?? shard % 8
+            options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
             options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { system in
                 let actor = try make(system)
@@ -156,7 +173,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
         try await groups.open(first: existing() ?? count)
         Task.detached { await follow(map, groups, firstCount: count) }
-        return Shards(name, groups, timeout: map.group.usualTimeout, flaw: tuning.flaw)
+        return Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
     }
 
     /// Lets the map begin, hosts each further shard that it asks for, and checks the shards after a restore. Runs until the node leaves.
@@ -175,15 +192,17 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 }
             } catch {
                 let code = (error as? LockstepError)?.code
-                guard !map.group.hasLeft, code != .notMember, code != .groupDeleted, code != .stateLost else { return }
+                let isFinal = map.group.hasLeft || [.notMember, .groupDeleted, .stateLost].contains(code)
+                if isFinal { return }
                 if (error as? LockstepError)?.isTransient != true {
                     map.group.logger?.error(
                         "this node cannot follow a sharded actor",
                         metadata: ["group": "\(map.group.id)", "reason": "\(error)"])
                 }
+                // The pause doubles from 20 milliseconds to about 5 seconds. It throws only if the task is cancelled.
                 failures += 1
-                // The pause throws only if the task is cancelled.
-                guard (try? await sleep(for: .milliseconds(10 << min(failures, 9)))) != nil else { return }
+                let pause = Duration.milliseconds(10 << min(failures, 9))
+                guard (try? await sleep(for: pause)) != nil else { return }
             }
         }
     }

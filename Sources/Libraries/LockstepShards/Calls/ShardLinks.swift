@@ -2,6 +2,7 @@ import Synchronization
 
 /// The means to reach the shards of an actor, without its type. A generic router would be several times slower.
 protocol ShardLinks: Sendable {
+    /// Returns the shard of each slot, as the map knows it.
     func layout(by deadline: Int64) async throws -> SlotLayout
 
     /// Returns the executor from which a shard is called fastest.
@@ -24,6 +25,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 
     private enum Entry {
         case opening(Task<Group<Replica>, any Error>)
+        /// `isUsed` is false if the group has had no call since the last ``ShardGroups/closeUnused()``.
         case open(Group<Replica>, isUsed: Bool)
     }
 

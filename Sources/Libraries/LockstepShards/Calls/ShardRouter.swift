@@ -7,12 +7,27 @@ import Synchronization
 /// in the order in which they were submitted. For that, all unsent calls of a slot are in one lane, and a call with several slots
 /// waits at a gate for each slot.
 final class ShardRouter: Sendable {
-    /// The number of calls and of argument bytes without an outcome from which callers wait.
-    private static let (callsMax, bytesMax) = (1 << 15, 1 << 25)
+    /// The number of calls without an outcome from which callers wait. It bounds the memory of a fast pipeline.
+    private static let callsMax = 1 << 15
+    /// The size of those calls' arguments from which callers wait.
+    private static let bytesMax = 1 << 25
+    /// The most tickets in one poll, so that a shard's answer takes little time.
+    private static let ticketsPerPollMax = 4096
+    /// The number of fetched tickets above which a shard is told to forget them, even without a call to take them along.
+    private static let fetchedTicketsMax = 512
+    /// The timeout of a batch that only lets a shard forget tickets, and so has no caller's deadline.
+    private static let forgetTimeout = Duration.seconds(5)
+    /// The nanoseconds by which a sent call outlasts its deadline. Its batch fails at that deadline, with a better error.
+    private static let sentCallGrace: Int64 = 20_000_000
+    /// The least nanoseconds between two alarms, so that deadlines that are close together share one alarm.
+    private static let alarmSpacing: Int64 = 2_000_000
 
+    /// An update on its way to its shard.
+    ///
     /// `@unchecked Sendable`: the variables change only under the router's lock.
     private final class Routed: @unchecked Sendable {
         let call: EncodedCall
+        /// The lowest slot, whose shard gets the call.
         let slot: Int
         /// All slots, if the call has several; otherwise empty.
         let slots: [Int]
@@ -20,6 +35,7 @@ final class ShardRouter: Sendable {
         let reply = PendingReply()
         /// The number of gates at which it is not this call's turn yet.
         @exclusivity(unchecked) var closedGates = 0
+        /// The number of times that a shard has redirected the call.
         @exclusivity(unchecked) var hops = 0
         /// True if the deadline has passed before the call was sent.
         @exclusivity(unchecked) var isDropped = false
@@ -32,21 +48,37 @@ final class ShardRouter: Sendable {
         }
     }
 
+    /// The calls for one shard.
     private struct Lane {
+        /// The calls for the next batches.
         var waiting: Deque<Routed> = []
+        /// The batch that is on its way.
         var sent: [Routed] = []
         var window = BatchWindow()
+        /// The calls that the shard has accepted as cross-shard transactions, by their tickets.
         var postponed: [Int64: Routed] = [:]
         /// The tickets whose outcomes this process has, and the shard may drop.
         var fetched: [Int64] = []
+        /// True while a task sends the lane's batches.
         var isSending = false
+        /// True while a task asks for the outcomes of the postponed calls.
         var isPolling = false
     }
 
+    /// The queue of a slot that a call with several slots names. The later calls for the slot wait behind that call.
     private struct Gate {
         var calls: Deque<Routed> = []
         /// True if it is the turn of the first call.
         var isOpen = false
+    }
+
+    /// The result of an attempt to submit a call.
+    private enum Admission {
+        case taken
+        /// The router does not know the shards of the slots yet.
+        case needsLayout
+        /// The router has too many calls. The reply comes when there is room again.
+        case needsRoom(PendingReply)
     }
 
     private struct State {
@@ -56,9 +88,11 @@ final class ShardRouter: Sendable {
         var passed: [Int32] = []
         var gates: [Int: Gate] = [:]
         var lanes: [Lane] = []
+        /// The number of calls without an outcome.
         var calls = 0
+        /// The size of the arguments of the calls without an outcome.
         var bytes = 0
-        /// Answered when there is room for more calls; nil if no caller waits for that.
+        /// The reply that callers wait for until there is room for more calls; nil if no caller waits.
         var room: PendingReply?
         var alarm = DeadlineAlarm()
         /// The lanes that need a task.
@@ -66,12 +100,13 @@ final class ShardRouter: Sendable {
     }
 
     private let links: any ShardLinks
+    /// False only with the injected bug ``ShardBug/pipeline``.
     private let ordersCalls: Bool
     private let state = Mutex(State())
 
-    init(_ links: any ShardLinks, flaw: ShardFlaw?) {
+    init(_ links: any ShardLinks, injectedBug: ShardBug?) {
         self.links = links
-        ordersCalls = flaw != .pipeline
+        ordersCalls = injectedBug != .pipeline
     }
 
     // MARK: - The owners of slots
@@ -104,25 +139,27 @@ final class ShardRouter: Sendable {
         let routed = Routed(call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline)
         while true {
             try Task.checkCancellation()
-            let (isTaken, room) = change { state -> (Bool, PendingReply?) in
-                guard !state.owners.isEmpty else { return (false, nil) }
-                state.alarm.set(by: deadline, { self.expire() })
-                guard state.calls < Self.callsMax, state.bytes < Self.bytesMax else {
-                    state.room = state.room ?? PendingReply(onCancel: .waitsOn)
-                    return (false, state.room)
-                }
-                (state.calls, state.bytes) = (state.calls + 1, state.bytes + call.arguments.count)
-                add(routed, &state)
-                return (true, nil)
-            }
-            if isTaken { return routed.reply }
-            if let room {
-                try await room.value(as: Void.self)
-            } else {
-                _ = try await owner(of: routed.slot, by: deadline)
+            switch change({ admit(routed, &$0) }) {
+            case .taken: return routed.reply
+            case .needsLayout: _ = try await owner(of: routed.slot, by: deadline)
+            case .needsRoom(let room): try await room.value(as: Void.self)
             }
             guard now() < deadline else { throw Self.unsent }
         }
+    }
+
+    private func admit(_ routed: Routed, _ state: inout State) -> Admission {
+        guard !state.owners.isEmpty else { return .needsLayout }
+        state.alarm.set(by: routed.deadline, { self.expire() })
+        guard state.calls < Self.callsMax, state.bytes < Self.bytesMax else {
+            let room = state.room ?? PendingReply(onCancel: .waitsOn)
+            state.room = room
+            return .needsRoom(room)
+        }
+        state.calls += 1
+        state.bytes += routed.call.arguments.count
+        add(routed, &state)
+        return .taken
     }
 
     /// Changes the state, and then starts the tasks of lanes that have got work.
@@ -140,7 +177,10 @@ final class ShardRouter: Sendable {
 
     private func add(_ routed: Routed, _ state: inout State) {
         if routed.slots.isEmpty {
-            guard state.gates.isEmpty || state.gates[routed.slot]?.calls.append(routed) == nil else { return }
+            if !state.gates.isEmpty, state.gates[routed.slot] != nil {
+                state.gates[routed.slot]?.calls.append(routed)
+                return
+            }
             state.passed[routed.slot] += 1
             return enqueue(routed, &state)
         }
@@ -178,7 +218,8 @@ final class ShardRouter: Sendable {
 
     /// Forgets a call that has an outcome, or whose caller has given up.
     private func finish(_ routed: Routed, _ state: inout State) {
-        (state.calls, state.bytes) = (state.calls - 1, state.bytes - routed.call.arguments.count)
+        state.calls -= 1
+        state.bytes -= routed.call.arguments.count
         if routed.slots.isEmpty {
             state.passed[routed.slot] -= 1
             if !state.gates.isEmpty, state.passed[routed.slot] == 0 { advanceGate(of: routed.slot, &state) }
@@ -188,12 +229,14 @@ final class ShardRouter: Sendable {
             state.gates[slot]?.isOpen = false
             advanceGate(of: slot, &state)
         }
+        // Waiting callers go on at half of the limits, so that they are not woken for each single call.
         if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
         if state.calls == 0 { state.alarm.clear() }
     }
 
     // MARK: - Sending
 
+    /// Sends the batches of a lane, one after the other, until the lane is empty.
     private func sendAll(to shard: Int) async {
         while true {
             // Until the shard is open, the calls count as unsent.
@@ -204,15 +247,22 @@ final class ShardRouter: Sendable {
             if let failure {
                 outcomes = calls.map { _ in ReplyOutcome(error: failure) }
             } else {
-                // These calls bounce between two shards until the first part of their slot has arrived.
-                if let hops = calls.map(\.hops).min(), hops > 2 {
+                if let pause = Self.pause(before: calls) {
                     // The task is detached, so nothing cancels the pause.
-                    try? await sleep(for: .microseconds(100 * min(hops, 200)))
+                    try? await sleep(for: pause)
                 }
                 outcomes = await send(calls, forgetting: fetched, to: shard)
             }
             note(outcomes, from: shard)
         }
+    }
+
+    /// Returns the pause before a batch whose calls have all been redirected more than twice; otherwise nil.
+    ///
+    /// Such calls bounce between two shards until the first part of their slot has arrived.
+    private static func pause(before calls: [Routed]) -> Duration? {
+        guard let hops = calls.lazy.map(\.hops).min(), hops > 2 else { return nil }
+        return min(.microseconds(100 * hops), .milliseconds(20))
     }
 
     /// Returns the calls of a lane's next batch, with the tickets to forget; nil if its task may end.
@@ -235,13 +285,13 @@ final class ShardRouter: Sendable {
         return state.lanes[shard].isSending ? (calls, fetched) : nil
     }
 
-    /// Returns an outcome for each call.
+    /// Sends a batch, and returns an outcome for each call. If one call may have failed the batch, each call is sent alone.
     private func send(_ calls: [Routed], forgetting tickets: [Int64], to shard: Int) async -> [ReplyOutcome] {
         do {
             var list = CallList()
             for routed in calls { list.append(routed.call) }
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
-            let deadline = calls.lazy.map(\.deadline).max() ?? Duration.seconds(5).deadline
+            let deadline = calls.lazy.map(\.deadline).max() ?? Self.forgetTimeout.deadline
             return Array(try await links.run(list, at: shard, by: deadline).prefix(calls.count))
         } catch let error as LockstepError
             where calls.count > 1 && (error.mayConcernOneCall || error.code == .messageTooLarge)
@@ -265,6 +315,7 @@ final class ShardRouter: Sendable {
         }
     }
 
+    /// Answers, postpones or redirects each call of the batch that a shard has answered.
     private func note(_ outcomes: [ReplyOutcome], from shard: Int) {
         let (finished, startsPolling) = change { state in
             var finished = [(routed: Routed, outcome: ReplyOutcome)]()
@@ -276,7 +327,7 @@ final class ShardRouter: Sendable {
                 case .postponed(let ticket): state.lanes[shard].postponed[ticket] = routed
                 case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
                     state.owners[routed.slot] = Int16(owner)
-                    routed.hops = routed.hops + 1
+                    routed.hops += 1
                     moved.append(routed)
                 default: finished.append((routed, outcome))
                 }
@@ -343,11 +394,11 @@ final class ShardRouter: Sendable {
         }
         let tickets = state.lanes[shard].postponed.keys.sorted()
         // A busy lane takes the fetched tickets along with its next calls.
-        if tickets.isEmpty || state.lanes[shard].fetched.count > 512, !state.lanes[shard].fetched.isEmpty {
-            wake(shard, &state)
-        }
+        let fetchedCount = state.lanes[shard].fetched.count
+        let isForgettingDue = tickets.isEmpty ? fetchedCount > 0 : fetchedCount > Self.fetchedTicketsMax
+        if isForgettingDue { wake(shard, &state) }
         state.lanes[shard].isPolling = !tickets.isEmpty
-        return tickets.isEmpty ? nil : Array(tickets.prefix(4096))
+        return tickets.isEmpty ? nil : Array(tickets.prefix(Self.ticketsPerPollMax))
     }
 
     // MARK: - Deadlines
@@ -362,6 +413,7 @@ final class ShardRouter: Sendable {
         "The call was sent, and had no outcome before its deadline. It may still run. `lockstep status` shows whether a shard is suspended."
     )
 
+    /// Fails the calls whose deadlines have passed, and sets the alarm for the next deadline.
     private func expire() {
         let present = now()
         let late = state.withLock { state in
@@ -375,8 +427,7 @@ final class ShardRouter: Sendable {
                 late.append((routed.reply, isSent ? Self.unanswered : Self.unsent))
             }
             for lane in state.lanes {
-                // The batch has the same deadline as its last call, and its own error says more.
-                for routed in lane.sent { visit(routed, isSent: true, grace: 20_000_000) }
+                for routed in lane.sent { visit(routed, isSent: true, grace: Self.sentCallGrace) }
                 for (_, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) { visit(routed, isSent: true) }
                 for routed in lane.waiting { visit(routed, isSent: false) }
             }
@@ -386,8 +437,7 @@ final class ShardRouter: Sendable {
                 }
             }
             state.alarm.clear()
-            // Many deadlines that are close together share one alarm.
-            if next < .max { state.alarm.set(by: max(next, present + 2_000_000), { self.expire() }) }
+            if next < .max { state.alarm.set(by: max(next, present + Self.alarmSpacing), { self.expire() }) }
             state.room.take()?.succeed(())
             return late
         }

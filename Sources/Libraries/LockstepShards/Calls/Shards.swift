@@ -8,11 +8,11 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// The time limit of a call, in nanoseconds.
     var timeout: Int64
 
-    init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, flaw: ShardFlaw? = nil) {
+    init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, injectedBug: ShardBug? = nil) {
         self.id = id
         self.groups = groups
         self.timeout = timeout.nanoseconds
-        router = ShardRouter(groups, flaw: flaw)
+        router = ShardRouter(groups, injectedBug: injectedBug)
     }
 
     /// The number of shards. During a resize it is the new number.
@@ -126,6 +126,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func submit(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> PendingReply {
+        // A task that only begins calls never suspends, and would keep its thread from the router's tasks.
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
         return try await submit(EncodedCall(method, arguments), keys)
     }
@@ -159,7 +160,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         let slot = keys.firstSlot
         let deadline = now().deadline(after: timeout)
         var shard = try await router.owner(of: slot, by: deadline)
-        for _ in 0..<4 {
+        // After a few redirections the slot is probably moving. The query then runs as an update, which cannot starve.
+        let attempts = 4
+        for _ in 0..<attempts {
             do {
                 return try await groups.withGroup(shard) { try await ask(limited($0, by: deadline)) }
             } catch let redirection as Redirection {

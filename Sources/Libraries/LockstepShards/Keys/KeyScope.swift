@@ -5,6 +5,9 @@ import Glibc
 /// A ``KeyedMap`` is a value that knows no actor, so it finds the scope through its thread. This type holds that unsafe reference.
 @usableFromInline
 final class KeyScope {
+    /// The most keys that are searched one by one. For so few keys, building a set takes longer.
+    private static let searchedKeysMax = 16
+    /// The thread-local variable that holds the scope of the running method.
     private static let current = {
         var key = pthread_key_t()
         pthread_key_create(&key, nil)
@@ -20,7 +23,7 @@ final class KeyScope {
 
     @exclusivity(unchecked) private var keys = NamedKeys()
     @exclusivity(unchecked) private var reach = Reach.named
-    /// The keys of a call that has many.
+    /// The further keys of a call that names more than ``searchedKeysMax`` keys; otherwise nil.
     @exclusivity(unchecked) private var many: Set<UInt64>?
     /// The first access that was refused, in words.
     @exclusivity(unchecked) private var violation: String?
@@ -28,7 +31,7 @@ final class KeyScope {
     /// Restricts this thread to some keys until ``end()``.
     @usableFromInline
     func begin(_ keys: NamedKeys) {
-        many = keys.others.count > 16 ? Set(keys.others) : nil
+        many = keys.others.count > Self.searchedKeysMax ? Set(keys.others) : nil
         self.keys = keys
         pthread_setspecific(Self.current, Unmanaged.passUnretained(self).toOpaque())
     }
@@ -72,9 +75,15 @@ final class KeyScope {
     func permits(_ digest: UInt64) -> Bool {
         switch reach {
         case .all: true
-        case .slots(let shard) where shard.isLocal(Slot.of(digest: digest)): true
-        default: digest == keys.first || many?.contains(digest) ?? keys.others.contains(digest)
+        case .slots(let shard): shard.isLocal(Slot.of(digest: digest)) || isNamed(digest)
+        case .named: isNamed(digest)
         }
+    }
+
+    private func isNamed(_ digest: UInt64) -> Bool {
+        if digest == keys.first { return true }
+        if let many { return many.contains(digest) }
+        return keys.others.contains(digest)
     }
 
     /// True if the running method may use every key.
@@ -91,7 +100,8 @@ final class KeyScope {
     static func permits(_ digest: UInt64?, name: () -> String) -> Bool? {
         guard let scope = ofThisThread else { return nil }
         if let digest, scope.permits(digest) { return true }
-        scope.violation = scope.violation ?? "has used the key \(name().prefix(200)) without naming it"
+        scope.violation =
+            scope.violation ?? "has used the key \(name().prefix(ShardLog.quotedKeyLength)) without naming it"
         return false
     }
 

@@ -18,7 +18,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     public typealias Element = (key: Key, value: Value)
 
     @usableFromInline var entries = ReplicatedMap<Key, Value>()
-    /// Nil unless the map is in a shard, whose entries only keyed methods may change.
+    /// The log for refused writes; nil unless the map is in a shard, where only keyed methods may change entries.
     @usableFromInline var shardLog: ShardLog?
 
     /// Creates an empty map.

@@ -12,25 +12,33 @@ struct MapEntries: Codable, Sendable {
 public struct KeyedMapVisit {
     @usableFromInline
     enum Work {
+        /// Counts the chosen entries.
         case count
+        /// Encodes the chosen entries, up to the limits.
         case copy
-        /// Copies and removes, up to the limits.
+        /// Encodes and removes the chosen entries, up to the limits.
         case take
+        /// Removes the chosen entries, up to the limits.
         case remove
         /// Replaces each map by one with only the chosen entries, until ``Work/showAll``.
         case show
+        /// Puts back the maps that ``Work/show`` or ``Work/save`` has kept.
         case showAll
         /// Keeps each map as it is, so that ``Work/showAll`` can undo later changes.
         case save
         /// Encodes and decodes the chosen entries, up to the first entry that could not travel.
         case check
+        /// Lets only keyed methods change the maps from now on.
         case protect
     }
 
     @usableFromInline var work: Work
     /// The digests of the chosen entries, in ascending order.
     @usableFromInline var chosen: [ClosedRange<UInt64>]
-    @usableFromInline var (entriesLeft, bytesLeft) = (Int.max, Int.max)
+    /// The number of further entries that the work may handle.
+    @usableFromInline var entriesLeft = Int.max
+    /// The size of the further entries after which the work stops.
+    @usableFromInline var bytesLeft = Int.max
     /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
     @usableFromInline var entriesByMap: [String: Int]?
     /// The entries that are added after the work.
@@ -40,8 +48,11 @@ public struct KeyedMapVisit {
     /// The maps as they were before ``Work/show``.
     @usableFromInline var hidden: [Any] = []
 
-    /// The number of chosen entries, and of all entries.
-    @usableFromInline var (count, total) = (0, 0)
+    /// The number of chosen entries, after ``Work/count``.
+    @usableFromInline var count = 0
+    /// The number of all entries, after ``Work/count``.
+    @usableFromInline var total = 0
+    /// The entries that ``Work/copy`` or ``Work/take`` has encoded.
     var copied: [MapEntries] = []
     /// The number of entries in each element of ``copied``.
     var copiedCounts: [Int] = []
@@ -75,8 +86,8 @@ public struct KeyedMapVisit {
     public mutating func visit<Key, Value>(_ map: inout KeyedMap<Key, Value>, named name: String) {
         switch work {
         case .count:
-            count = count + chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }
-            total = total + map.entries.count
+            count += chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }
+            total += map.entries.count
         case .copy, .take, .remove: extract(from: &map.entries, named: name)
         case .show: show(in: &map.entries)
         case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
@@ -110,7 +121,7 @@ public struct KeyedMapVisit {
                 } catch {
                     writer.truncate(to: start)
                     failure = error
-                    rank = rank + 1
+                    rank += 1
                 }
             }
         }
@@ -147,7 +158,7 @@ public struct KeyedMapVisit {
     @usableFromInline
     mutating func noteObstacle(at key: String, in map: String, _ error: any Error) {
         let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
-        obstacle = MoveCheck.Obstacle(map: map, key: String(key.prefix(200)), reason: reason)
+        obstacle = MoveCheck.Obstacle(map: map, key: String(key.prefix(ShardLog.quotedKeyLength)), reason: reason)
         isComplete = false
     }
 

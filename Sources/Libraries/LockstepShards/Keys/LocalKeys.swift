@@ -13,7 +13,8 @@ public struct LocalKeys {
 
     /// Returns the consecutive slots, from `slot` on, in which the shard can use all keys. The range may be empty.
     package func slots(from slot: Int) -> Range<Int> {
-        slot..<(containsAll ? Slot.count : (slot..<Slot.count).first { !shard.isLocal($0) } ?? Slot.count)
+        let rest = slot..<Slot.count
+        return containsAll ? rest : rest.prefix(while: shard.isLocal)
     }
 }
 

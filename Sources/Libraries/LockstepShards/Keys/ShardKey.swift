@@ -56,9 +56,10 @@ extension UInt64: ShardKey {}
 enum Slot {
     static let count = 1 << 14
     static let all = 0..<count
+    /// The number of bits below the slot in a digest, whose upper 14 bits are the slot.
     private static let shift: UInt64 = 50
 
-    /// The remainders of all bytes for the polynomial 0x1021.
+    /// The table of CRC-16/XMODEM: the remainder of each byte for the polynomial 0x1021.
     private static let remainders = (0..<256).map { (byte: UInt16) in
         (0..<8).reduce(byte << 8) { crc, _ in crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
     }
@@ -76,7 +77,9 @@ enum Slot {
         return text.withUTF8 { KeyPosition(ofKeyBytes: UnsafeRawBufferPointer($0)) }
     }
 
+    /// Returns the slot of a key in the upper bits, and a hash of the whole key in the other bits.
     static func digest(of bytes: UnsafeRawBufferPointer) -> UInt64 {
+        // As in Redis Cluster, a key with a hash tag gets the slot of that tag.
         var hashed = bytes[...]
         if let open = bytes.firstIndex(of: UInt8(ascii: "{")),
             let close = bytes[open...].firstIndex(of: UInt8(ascii: "}")),

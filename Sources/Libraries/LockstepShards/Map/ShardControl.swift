@@ -12,6 +12,9 @@ public struct ShardStatus: Sendable, Codable, Hashable {
 
 /// The operations on all shards of an actor that need no knowledge of its type.
 package struct ShardControl: Sendable {
+    /// The most shards that an error names, so that its message stays readable.
+    private static let namedShardsMax = 16
+
     let map: ShardMap.Handle
     private let links: any ShardLinks
 
@@ -114,7 +117,7 @@ package struct ShardControl: Sendable {
         throw LockstepError(
             .groupSuspended,
             """
-            The shards \(silent.prefix(16).map(String.init).joined(separator: ", ")) of "\(map.group.id)" did not answer within \
+            The shards \(silent.prefix(Self.namedShardsMax).map(String.init).joined(separator: ", ")) of "\(map.group.id)" did not answer within \
             \(timeout). \(consequence). They are suspended, or wait for a shard that is. `lockstep status` shows why.
             """)
     }
@@ -124,7 +127,7 @@ package struct ShardControl: Sendable {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // Entries that version 0.1.0 has left behind do not prevent a resize, which may be the way back to them.
         for report in try await survey().reports {
-            if case .some(let damage) = report.damage, case .undecodable = damage {
+            if let damage = report.damage, case .undecodable = damage {
                 throw error(for: damage, in: report.shard)
             }
         }
@@ -188,7 +191,12 @@ package struct ShardControl: Sendable {
     }
 }
 
-/// Waits between two questions: for a quarter of the time since the first, and at most 50 milliseconds.
+/// Waits between two polls for a quarter of the time since the first poll, so that an answer is at most that much late.
+///
+/// The lower bound keeps the first polls from spinning. The upper bound keeps a long wait from ending late.
 func pause(since start: Int64) async throws {
-    try await sleep(for: .nanoseconds(min(max((now() - start) / 4, 20_000), 50_000_000)))
+    let shortest = Duration.microseconds(20)
+    let longest = Duration.milliseconds(50)
+    let quarter = Duration.nanoseconds((now() - start) / 4)
+    try await sleep(for: min(max(quarter, shortest), longest))
 }

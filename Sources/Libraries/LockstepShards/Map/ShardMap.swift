@@ -3,8 +3,10 @@
 /// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
 @Replicated
 distributed actor ShardMap {
-    /// The most shards of one actor.
+    /// The most shards of one actor. Each shard is a group with rings of its own, and still has 16 slots.
     static let shardsMax = 1024
+    /// The age at which a survey may be replaced. An older survey may wait for a shard that was deleted.
+    private static let surveyTimeout = Duration.seconds(2)
 
     /// The state that callers need.
     struct Summary: Codable, Sendable {
@@ -41,6 +43,7 @@ distributed actor ShardMap {
     /// The number of messages to each shard in this epoch.
     private var sent: [Int] = []
     private var orders: [MoveOrder] = []
+    /// The number of the last order.
     private var ordersEver = 0
     private var survey = Survey()
     /// The history of this group in which the shards were last known to agree.
@@ -75,7 +78,7 @@ distributed actor ShardMap {
     @Query distributed func groupCount() -> Int { state.groupCount }
 
     private func beginEpoch() throws {
-        epoch = epoch + 1
+        epoch += 1
         sent = []
         orders = []
         state.halt = nil
@@ -112,8 +115,7 @@ distributed actor ShardMap {
         state.count = count
         try beginNewShards()
         let moves = state.layout.moves(toShards: count)
-        // All sources move at once, and together leave each member about 2 milliseconds between two parts.
-        let pause = min(6000 * Set(moves.map(\.from)).count / max(members, 3), 32_000)
+        let pause = Self.pauseMicroseconds(sources: Set(moves.map(\.from)).count, members: members)
         for (from, to, slots) in moves {
             ordersEver += 1
             let order = MoveOrder(
@@ -124,6 +126,18 @@ distributed actor ShardMap {
         }
     }
 
+    /// Returns the time that each source of a resize waits between two parts.
+    ///
+    /// All sources move at once, and each part runs on the replicas of its shards. The pause leaves each member about
+    /// 2 milliseconds between two parts. It has an upper bound, so that a resize of many shards still ends soon.
+    private static func pauseMicroseconds(sources: Int, members: Int) -> Int {
+        let gap = 2000
+        let usualReplicas = 3
+        let pauseMax = 32_000
+        return min(gap * usualReplicas * sources / max(members, usualReplicas), pauseMax)
+    }
+
+    /// Ends an order whose slots have all moved.
     distributed func noteMoved(_ number: Int, inEpoch epoch: Int) { endOrder(number, keeping: [], inEpoch: epoch) }
 
     /// Ends an order whose source keeps some of the slots, because it has met an entry that cannot move.
@@ -143,39 +157,38 @@ distributed actor ShardMap {
 
     /// Asks all shards for a report, unless a survey is under way.
     ///
-    /// - Parameter stale: A survey that is given up if it is some seconds old. It may wait for a shard that was deleted.
+    /// - Parameter stale: The number of a survey that is given up if it is older than ``surveyTimeout``.
     distributed func beginSurvey(replacing stale: Int?) throws {
-        let isStale = stale == survey.number && survey.began + .seconds(2) < context.now
-        guard epoch > 0, survey.reports.count >= survey.shardCount || isOutdated || isStale else { return }
+        let isStale = stale == survey.number && survey.began + Self.surveyTimeout < context.now
+        let isComplete = survey.reports.count >= survey.shardCount
+        guard epoch > 0, isComplete || isOutdated || isStale else { return }
         survey = Survey(
             number: survey.number + 1, began: context.now, epoch: epoch, history: context.history,
-            shardCount: state.groupCount,
-            moving: orders.flatMap(\.slots),
-            orders: orders.map(\.number))
+            shardCount: state.groupCount, moving: orders.flatMap(\.slots), orders: orders.map(\.number))
         for shard in 0..<state.groupCount { try send(.survey(survey.number), to: shard) }
     }
 
     /// True if the last survey will not be completed, or says nothing about the present shards.
     private var isOutdated: Bool { survey.epoch != epoch || survey.history != context.history }
 
+    /// Takes a shard's answer to a survey, and stops all shards if the answer contradicts the map.
     distributed func note(_ report: ShardReport) throws {
         guard report.survey == survey.number, !isOutdated else { return }
         survey.reports[report.shard] = report
         let claimed = RangeSet(report.slots)
         let assigned = state.layout.slots(of: report.shard)
-        if let slot = claimed.symmetricDifference(assigned).subtracting(RangeSet(survey.moving)).ranges.first?
-            .lowerBound
-        {
+        let disputed = claimed.symmetricDifference(assigned).subtracting(RangeSet(survey.moving))
+        if let slot = disputed.ranges.first?.lowerBound {
             let verb = claimed.contains(slot) ? "has" : "lacks"
             try halt(
                 because: "shard \(report.shard) \(verb) slot \(slot), which belongs to shard \(state.layout[slot])",
                 inEpoch: epoch)
         }
         // The shard had received the orders before the survey, and has reported their ends before this.
-        let lost = orders.first {
+        let hasLostOrder = orders.contains {
             $0.from == report.shard && survey.orders.contains($0.number) && !report.orders.contains($0.number)
         }
-        if lost != nil {
+        if hasLostOrder {
             try halt(because: "shard \(report.shard) has finished a move that the map still waits for", inEpoch: epoch)
         }
         if survey.reports.count == survey.shardCount, state.halt == nil { checkedHistory = context.history }
@@ -189,6 +202,7 @@ distributed actor ShardMap {
             reports: Array(survey.reports.values), halt: state.halt)
     }
 
+    /// The state of a survey.
     struct Progress: Codable, Sendable {
         let number: Int
         let isOutdated: Bool
@@ -213,6 +227,7 @@ distributed actor ShardMap {
         var claims = [Int](repeating: 0, count: Slot.count)
         for report in survey.reports.values {
             for slot in report.slots.joined() {
+                // Of several shards that have a slot, the former owner keeps the slot, or else the first of them.
                 if claims[slot] == 0 || former[slot] == report.shard {
                     state.layout.assign(slot..<slot + 1, to: report.shard)
                 }

@@ -13,20 +13,25 @@ public final class Shard {
         /// epoch began.
         var pointers = SlotLayout(shards: 1)
         var holds: [Int: SlotHold] = [:]
-        /// The calls and the messages that have come before their epoch.
-        var earlyCalls: [Errand] = []
+        /// The calls that have come before the first epoch.
+        var earlyCalls: [CrossShardTransaction] = []
+        /// The messages that have come before their epoch.
         var earlyMessages: [ShardMessage] = []
         /// The messages of shards that have a higher level than this shard; nil if there is none.
         var awaitingLevel: [ShardMessage]?
-        /// The number of messages to and from each shard.
+        /// The number of messages to each shard in this epoch.
         var sent: [Int: Int] = [:]
+        /// The number of messages from each shard, and from the map, in this epoch.
         var received: [Int: Int] = [:]
+        /// The unfinished orders to give slots away. The first order is under way.
         var orders: [MoveOrder] = []
         /// The slots that this shard has given up, and whose entries it still sends.
         var leaving: Range<Int>?
+        /// The ticket of the last transaction that this shard has accepted from a task.
         var lastTicket: Int64 = 0
-        /// The last survey, and the number of shards that have not answered this shard's ping for it.
+        /// The number of the last survey.
         var survey = 0
+        /// The number of shards that have not answered this shard's ping for the last survey.
         var pongsAwaited = 0
         /// Entries of other shards that could not be decoded here.
         var unreadable: [MapEntries] = []
@@ -44,16 +49,20 @@ public final class Shard {
 
     /// The reason why the actor's methods are running.
     enum Mode {
+        /// The call has just been delivered, and the shard has yet to look at its keys.
         case delivery
-        /// All keys of the call are present.
-        case errand
+        /// A cross-shard transaction commits: all of its keys are free or borrowed.
+        case transaction
+        /// A query without keys runs, and sees only some slots.
         case slotQuery
     }
 
-    private static let (stateName, outcomesName) = ("lockstep.shard", "lockstep.outcomes")
+    // The names of the shard's two values in snapshots.
+    private static let stateName = "lockstep.shard"
+    private static let outcomesName = "lockstep.outcomes"
 
-    /// Nil unless the actor is hosted in shards.
-    @exclusivity(unchecked) private(set) var place: (family: GroupID, index: Int)?
+    /// The name of the sharded actor, and this shard's index; nil unless the actor is hosted in shards.
+    @exclusivity(unchecked) var place: (family: GroupID, index: Int)?
     private(set) var tuning = ShardTuning()
     private(set) var keyedMaps = KeyedMapList()
     private(set) var log: ShardLog?
@@ -61,7 +70,7 @@ public final class Shard {
     /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
     var outcomes = ReplicatedSortedMap<Int64, KeptOutcome>()
     @exclusivity(unchecked) var mode = Mode.delivery
-    /// The loans of the errand whose method is running.
+    /// The loans of the transaction whose method is running.
     @exclusivity(unchecked) var borrowed: [Loan] = []
     @usableFromInline let scope = KeyScope()
 
@@ -84,29 +93,35 @@ public final class Shard {
         actor.inIsolationOfItsMaker(attach)
     }
 
-    /// Returns true if this shard owns a slot, and no call waits for it.
-    func isFree(_ slot: Int) -> Bool {
-        state.pointers[slot] == place?.index && (state.holds.isEmpty || state.holds[slot] == nil)
-    }
+    func owns(_ slot: Int) -> Bool { state.pointers[slot] == place?.index }
+
+    /// Returns true if this shard owns a slot, and no call waits for the slot.
+    func isFree(_ slot: Int) -> Bool { owns(slot) && (state.holds.isEmpty || state.holds[slot] == nil) }
 
     /// Returns true if this shard has the present values of all keys in a slot.
     func isLocal(_ slot: Int) -> Bool {
-        guard state.epoch > 0, state.pointers[slot] == place?.index else { return false }
-        return state.holds.isEmpty || state.holds[slot].map { !$0.isLent && !$0.isArriving } ?? true
+        guard state.epoch > 0, owns(slot) else { return false }
+        guard !state.holds.isEmpty, let hold = state.holds[slot] else { return true }
+        return !hold.isLent && !hold.isArriving
     }
 
     /// True if this shard has the present values of all keys.
-    var hasAllSlots: Bool { place == nil || state.pointers.hasOneRun && state.holds.isEmpty && isLocal(0) }
+    var hasAllSlots: Bool {
+        guard place != nil else { return true }
+        return state.pointers.hasOneRun && state.holds.isEmpty && isLocal(0)
+    }
 
     // MARK: - Calls
 
-    /// Returns true if a method may run now. Otherwise it has answered the call, and may run the method later.
+    /// Returns true if a method may run now. Otherwise the shard has answered the call, and may run the method later.
     public func admits<Actor: ReplicatedActor>(
         _ call: inout Delivery, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor
     ) -> Bool where Actor.Sharded: ShardedHandle<Actor> {
         do {
             if try mayRun(keys, isQuery: isQuery) { return true }
-            call.fail(try update(of: actor)?.accept(call.call, keys.sorted) ?? Redirection.busy)
+            let update = update(of: actor)
+            defer { update?.reportViolatedInvariant() }
+            call.fail(try update?.accept(call.call, keys.sorted) ?? Redirection.busy)
         } catch {
             call.fail(error)
         }
@@ -118,21 +133,26 @@ public final class Shard {
         guard isQuery || mode != .slotQuery else {
             throw LockstepError(.unsupported, "The method is not a query: call it as an update.")
         }
-        guard let place, mode != .errand, keys.first != nil else { return true }
+        guard let place, mode != .transaction, keys.first != nil else { return true }
         try checkRunning()
         if state.epoch > 0, keys.allSlotsSatisfy(isFree) || isWronglyFree(keys, isQuery: isQuery) { return true }
         guard isQuery else { return false }
         let owner = state.pointers[keys.firstSlot]
-        throw state.epoch == 0 || owner == place.index ? Redirection.busy : Redirection.moved(to: owner)
+        let hasMoved = state.epoch > 0 && owner != place.index
+        throw hasMoved ? Redirection.moved(to: owner) : Redirection.busy
     }
 
+    /// Returns true if an injected bug lets a call run although its slots are not free.
     private func isWronglyFree(_ keys: NamedKeys, isQuery: Bool) -> Bool {
-        guard let flaw = tuning.flaw else { return false }
-        if flaw == .readLeaving { return isQuery && keys.others.isEmpty && state.holds[keys.firstSlot] == nil }
-        return flaw == (isQuery ? .readLent : .writeLent)
-            && keys.allSlotsSatisfy { state.pointers[$0] == place?.index && state.holds[$0]?.isArriving != true }
+        switch tuning.injectedBug {
+        case .readLeaving: isQuery && keys.others.isEmpty && state.holds[keys.firstSlot] == nil
+        case .readLent where isQuery, .writeLent where !isQuery:
+            keys.allSlotsSatisfy { owns($0) && state.holds[$0]?.isArriving != true }
+        default: false
+        }
     }
 
+    /// Throws `shardsInconsistent` if the shards have stopped.
     func checkRunning() throws(LockstepError) {
         if let reason = state.halt, let place { throw .inconsistent(place.family, reason) }
     }
@@ -151,6 +171,7 @@ public final class Shard {
         guard let method = ShardMethod(number: call.method), mode == .delivery, let update = update(of: actor) else {
             return call.rejectUnknownMethod()
         }
+        defer { if !method.isQuery { update.reportViolatedInvariant() } }
         do {
             let result = try update.run(method, try call.argument() as [UInt8])
             if let result { call.reply { result } } else { call.reply {} }
@@ -180,7 +201,7 @@ public final class Shard {
             guard method == .receive else { continue }
             schema.addInnerCalls { arguments in
                 let message: ShardMessage = try WireReader.value(in: WireReader.value(in: arguments) as [UInt8])
-                return message.errands.map { ($0.call.method, $0.call.arguments) }
+                return message.transactions.map { ($0.call.method, $0.call.arguments) }
             }
         }
     }
@@ -209,10 +230,11 @@ public final class Shard {
     public func readState(from reader: StateReader) throws -> Saved {
         let state = try reader.read(Self.stateName, or: self.state)
         if let check = reader.callCheck {
-            let waiting: [Errand] = state.holds.values.flatMap(\.queue)
+            let waiting: [CrossShardTransaction] = state.holds.values.flatMap(\.queue)
             let messages = state.earlyMessages + (state.awaitingLevel ?? [])
-            for errand in waiting + state.earlyCalls + messages.flatMap(\.errands) {
-                try check.require(errand.call.method, errand.call.arguments, of: "a call that waits in a shard")
+            for transaction in waiting + state.earlyCalls + messages.flatMap(\.transactions) {
+                try check.require(
+                    transaction.call.method, transaction.call.arguments, of: "a call that waits in a shard")
             }
         }
         return Saved(state: state, outcomes: try reader.read(Self.outcomesName, or: outcomes))
@@ -240,6 +262,7 @@ struct KeptOutcome: Codable, WireCodable, Sendable {
     func encode(to encoder: any Encoder) throws { try outcome.encode(to: encoder) }
 
     func write(to writer: inout WireWriter) throws {
+        // Only the writer of a hash unifies NaNs.
         guard writer.unifiesNaN else { return try writer.write(outcome) }
         if case .result(let bytes) = outcome { try writer.write(bytes) } else { try writer.write(false) }
     }

@@ -7,6 +7,9 @@ final class ShardLog: Sendable {
     /// The least time between two equal messages, because each call may repeat the error.
     private static let interval = Duration.seconds(10)
 
+    /// The most characters of a key that a log line or an error quotes. A key may have megabytes.
+    static let quotedKeyLength = 200
+
     private let logger: Logger
     private let group: GroupID
     /// The time from which each message may be logged again.
@@ -32,7 +35,7 @@ final class ShardLog: Sendable {
         error(
             "a write to a KeyedMap was refused",
             because:
-                "keyNotNamed: Code without keys cannot change the key \(key.prefix(200)). Call a keyed method with `after(.zero)`."
+                "keyNotNamed: Code without keys cannot change the key \(key.prefix(Self.quotedKeyLength)). Call a keyed method with `after(.zero)`."
         )
     }
 }

@@ -1,9 +1,11 @@
 import DequeModule
 
-/// A call that could not run where and when it arrived. It visits the slots of its keys in ascending order, borrows the entries of each
-/// but the last, and runs at the last.
+/// A call that could not run where and when it arrived, usually because its keys are in several shards.
+///
+/// The transaction visits the slots of its keys in ascending order, and borrows their entries. It runs in the first
+/// shard in which all remaining slots are free.
 @Wire
-struct Errand: Codable, Sendable {
+struct CrossShardTransaction: Codable, Sendable {
     /// The receiver of the outcome.
     @Wire
     enum Caller: Codable, Sendable {
@@ -18,6 +20,7 @@ struct Errand: Codable, Sendable {
     /// The digests of the keys that are not borrowed yet, in ascending order.
     var keys: [UInt64]
     var borrowed: [Loan] = []
+    /// The total size of the borrowed entries.
     var borrowedBytes: Unhashed<Int> = Unhashed(0)
 }
 
@@ -33,11 +36,13 @@ struct Loan: Codable, Sendable {
 /// The reasons why the calls for a slot wait, and these calls.
 @Wire
 struct SlotHold: Codable, Sendable {
+    /// True while a transaction has borrowed entries of the slot.
     var isLent = false
+    /// True from the first part of the slot's move until the last part.
     var isArriving = false
     /// The loan that has come back while the slot was arriving.
     var returned: Loan?
-    var queue: Deque<Errand> = []
+    var queue: Deque<CrossShardTransaction> = []
 }
 
 /// The map's order to a shard to give some of its slots to another shard.
@@ -46,6 +51,7 @@ struct MoveOrder: Codable, Sendable {
     let number: Int
     let from: Int
     let to: Int
+    /// The slots to move. In the source's copy of the order, only the slots that the source has not given up yet.
     var slots: [Range<Int>]
     /// The microseconds that the source waits before it gives up further slots, so that calls find the pollers free.
     let pause: Int
@@ -74,7 +80,7 @@ struct MoveCheck: Codable, Sendable {
 @Wire
 struct MovePart: Codable, Sendable {
     var slots = 0..<0
-    /// Nil unless this is the first part of the slots.
+    /// The loans and the waiting calls that move with the slots; nil unless this is the first part of the slots.
     var holds: [Int: SlotHold]?
     var entries: [MapEntries] = []
     var isLast = false
@@ -102,7 +108,7 @@ struct ShardMessage: Codable, Sendable {
 
     @Wire
     enum Content: Codable, Sendable {
-        case visit(Errand)
+        case visit(CrossShardTransaction)
         case back(Loan)
         /// The outcome of a ticket, with a loan that takes the same way.
         case outcome(ticket: Int64, EncodedOutcome, Loan?)
@@ -131,7 +137,7 @@ struct ShardMessage: Codable, Sendable {
 
     /// The lent and the moved entries that travel in the message.
     var entries: [MapEntries] {
-        let borrowed = errands.flatMap(\.borrowed).flatMap(\.entries.value)
+        let borrowed = transactions.flatMap(\.borrowed).flatMap(\.entries.value)
         switch content {
         case .back(let loan), .outcome(_, _, let loan?): return loan.entries.value
         case .part(let part): return part.entries + borrowed
@@ -140,9 +146,9 @@ struct ShardMessage: Codable, Sendable {
     }
 
     /// The calls of the actor that travel in the message.
-    var errands: [Errand] {
+    var transactions: [CrossShardTransaction] {
         switch content {
-        case .visit(let errand): [errand]
+        case .visit(let transaction): [transaction]
         case .part(let part): (part.holds ?? [:]).values.flatMap(\.queue)
         default: []
         }
@@ -209,7 +215,7 @@ enum ShardMethod: String, CaseIterable {
     }
 }
 
-/// A query whose keys were not all free in one shard.
+/// A query whose keys were not all free in one shard, and which therefore runs as a transaction.
 @Wire
 struct OrderedQuery: Codable, Sendable {
     let call: EncodedCall
@@ -226,7 +232,7 @@ struct SlotQuery: Codable, Sendable {
         let covered: [Range<Int>]
         /// The shard's pointers, if it lacks some of the slots.
         let pointers: SlotLayout?
-        /// Nil if the shard has none of the slots.
+        /// The outcome of the query; nil if the shard has none of the slots.
         let outcome: EncodedOutcome?
     }
 }

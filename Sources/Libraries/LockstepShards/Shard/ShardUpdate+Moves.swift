@@ -2,10 +2,11 @@ import DequeModule
 
 // A shard gives up a few slots at a time, and sends the next part when the target has confirmed the last. So only those slots wait.
 extension ShardUpdate {
-    /// The size after which a part gets no further entry.
+    /// The size after which a part gets no further entry: half of a shard's default ring.
     private static let partBytes = 1 << 15
-    /// The entries and the bytes after which a check leaves the further slots to the next query, so that other calls get their turn.
+    /// The number of entries after which a check leaves the further slots to the next query, so that other calls get their turn.
     private static let checkEntries = 512
+    /// The size of the entries after which a check stops for the same reason.
     private static let checkBytes = 1 << 20
 
     /// Checks whether the entries of the first of some slots can move.
@@ -23,11 +24,13 @@ extension ShardUpdate {
         return MoveCheck(unchecked: unchecked, obstacle: work.obstacle)
     }
 
+    /// Queues an order of the map, and begins the order unless another order is under way.
     func begin(_ order: MoveOrder) throws {
         shard.state.orders.append(order)
         if shard.state.orders.count == 1 { try sendEmptyPart(of: order) }
     }
 
+    /// Asks whether the target of an order answers. The source gives up no slot before that.
     private func sendEmptyPart(of order: MoveOrder) throws {
         var part = MovePart()
         if usesReceipts(order) { part.receipt = PartReceipt(entryCounts: [:], isLast: true, nextSlots: nextSlots) }
@@ -38,7 +41,7 @@ extension ShardUpdate {
     private var nextSlots: Range<Int>? { shard.state.orders.first?.slots.first.map(firstChunk(of:)) }
 
     /// Returns false for an order of version 0.1.0, whose source has removed the entries of a part when it sent the part.
-    private func usesReceipts(_ order: MoveOrder) -> Bool { order.checksEntries == true && flaw != .ownParts }
+    private func usesReceipts(_ order: MoveOrder) -> Bool { order.checksEntries == true && injectedBug != .ownParts }
 
     /// Removes the entries that the target has received, and goes on with the move.
     func follow(_ receipt: PartReceipt) throws {
@@ -69,6 +72,7 @@ extension ShardUpdate {
         if timer == nil { try sendNextPart() }
     }
 
+    /// Sends more entries of the leaving slots, or gives up the next slots, or ends the order.
     func sendNextPart() throws {
         guard let order = shard.state.orders.first else { return }
         var part = MovePart()
@@ -131,18 +135,19 @@ extension ShardUpdate {
         shard.state.pointers.assign(slots, to: target)
         var holds: [Int: SlotHold] = [:]
         for slot in slots where !shard.state.holds.isEmpty { holds[slot] = shard.state.holds.removeValue(forKey: slot) }
-        for slot in holds.keys where flaw == .loanStays { holds[slot]?.isLent = false }
-        for slot in holds.keys where flaw == .queueStays { holds[slot]?.queue = [] }
+        for slot in holds.keys where injectedBug == .loanStays { holds[slot]?.isLent = false }
+        for slot in holds.keys where injectedBug == .queueStays { holds[slot]?.queue = [] }
         return holds
     }
 
+    /// Confirms a part of a move, and adds its entries. After the last part, the calls that wait for its slots run.
     func take(_ part: MovePart, from source: Int) throws {
         try send(part.receipt.map { .received($0) } ?? .receipt, to: source)
         guard !part.slots.isEmpty else { return }
         if let holds = part.holds {
             shard.state.pointers.assign(part.slots, to: index)
             shard.state.holds.merge(holds) { $1 }
-            if !part.isLast, flaw != .ownEarly {
+            if !part.isLast, injectedBug != .ownEarly {
                 for slot in part.slots { shard.state.holds[slot, default: SlotHold()].isArriving = true }
             }
         }

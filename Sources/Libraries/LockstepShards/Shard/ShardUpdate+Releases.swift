@@ -7,7 +7,7 @@ extension ShardUpdate {
 
     /// Returns entries in the form that every release in the group can read.
     func outgoing(_ entries: [MapEntries]) throws -> [MapEntries] {
-        guard flaw != .newFormEarly else { return entries }
+        guard injectedBug != .newFormEarly else { return entries }
         let level = system.context.level
         return try entries.map {
             try shard.keyedMaps.downgrade($0, to: level) {
@@ -18,7 +18,7 @@ extension ShardUpdate {
 
     /// Brings the additions of some work to the forms of this release.
     func upgradeAdditions(of work: inout KeyedMapVisit) {
-        guard flaw != .noMigration else { return }
+        guard injectedBug != .noMigration else { return }
         for entries in exchange(&work.additions, with: []) {
             do {
                 if let upgraded = try shard.keyedMaps.upgrade(entries) {
@@ -41,7 +41,7 @@ extension ShardUpdate {
 
     /// Returns the level that a group needs to take a message that this shard sends now.
     func level(of message: ShardMessage) -> Int {
-        guard flaw != .newFormEarly else { return system.context.level }
+        guard injectedBug != .newFormEarly else { return system.context.level }
         return message.entries.reduce(system.context.level) { max($0, shard.keyedMaps.level(of: $1)) }
     }
 

@@ -2,6 +2,10 @@
 struct ShardUpdate {
     /// The time for which a shard keeps an outcome that its caller does not fetch, in nanoseconds from the call's acceptance.
     private static let outcomeLifetime: Int64 = 600_000_000_000
+    /// The most expired outcomes that a new outcome removes. Two keep up with the new outcomes, and no update takes long.
+    private static let expiredOutcomesPerUpdate = 2
+    /// The size after which an answer gets no further outcome, so that a poll stays short. The caller asks again for the others.
+    private static let outcomeBytesPerAnswer = 1 << 15
 
     let shard: Shard
     let family: GroupID
@@ -10,8 +14,9 @@ struct ShardUpdate {
     let runCall: (EncodedCall) -> EncodedOutcome
     let visitMaps: (inout KeyedMapVisit) -> Void
 
-    var flaw: ShardFlaw? { shard.tuning.flaw }
+    var injectedBug: ShardBug? { shard.tuning.injectedBug }
 
+    /// Does some work on all keyed maps of the actor, and returns the work with its results.
     @discardableResult
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
         upgradeAdditions(of: &work)
@@ -43,18 +48,11 @@ struct ShardUpdate {
             try shard.checkRunning()
             throw try accept(query.call, query.keys)
         case .resume:
-            if try WireReader.value(in: argument) == shard.state.epoch, shard.state.halt == nil { try sendNextPart() }
+            let epoch: Int = try WireReader.value(in: argument)
+            if epoch == shard.state.epoch, shard.state.halt == nil { try sendNextPart() }
         case .forget:
             for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
-        case .outcomes:
-            try shard.checkRunning()
-            var bytes = 0
-            let known = try (WireReader.value(in: argument) as [Int64]).compactMap { ticket -> TicketOutcome? in
-                guard bytes < 1 << 15, let outcome = shard.outcomes[ticket]?.outcome else { return nil }
-                bytes += outcome.byteCount
-                return TicketOutcome(ticket: ticket, outcome: outcome)
-            }
-            return try WireWriter.bytes(of: known)
+        case .outcomes: return try WireWriter.bytes(of: knownOutcomes(of: WireReader.value(in: argument)))
         case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument)))
         }
@@ -71,6 +69,7 @@ struct ShardUpdate {
         shard.state.sent[target] = sequence
     }
 
+    /// The means to leave calls for the map.
     var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
 
     func receive(_ message: ShardMessage) throws {
@@ -97,10 +96,11 @@ struct ShardUpdate {
         case .pong(let survey): try notePong(of: survey)
         case .halt(let reason):
             shard.state.halt = shard.state.halt ?? reason
+            // Stopped shards may never answer, so an open survey gets its report now.
             shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
             try notePong(of: shard.state.survey)
         case _ where shard.state.halt != nil, .begin: break
-        case .visit(let errand): try carry(errand)
+        case .visit(let transaction): try carry(transaction)
         case .back(let loan): try takeBack(loan)
         case .outcome(let ticket, let outcome, let loan):
             keep(outcome, of: ticket)
@@ -119,23 +119,35 @@ struct ShardUpdate {
         let former = shard.state
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
-            lastTicket: former.lastTicket,
-            unreadable: former.unreadable, conflicting: former.conflicting)
+            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
-        for errand in former.earlyCalls { try carry(errand) }
+        for transaction in former.earlyCalls { try carry(transaction) }
         for message in former.earlyMessages { try receive(message) }
     }
 
     // MARK: - Outcomes
 
+    /// Keeps an outcome until its caller has fetched it, or until it expires.
     func keep(_ outcome: EncodedOutcome, of ticket: Int64) {
         let oldest = system.context.now.nanoseconds - Self.outcomeLifetime
-        // Two at a time, so that no update takes long.
-        for _ in 0..<2 {
+        for _ in 0..<Self.expiredOutcomesPerUpdate {
             guard let first = shard.outcomes.first?.key, first < oldest else { break }
             shard.outcomes.removeValue(forKey: first)
         }
         shard.outcomes[ticket] = KeptOutcome(outcome)
+    }
+
+    /// Returns the outcomes of those of some tickets whose transactions have ended.
+    private func knownOutcomes(of tickets: [Int64]) throws -> [TicketOutcome] {
+        try shard.checkRunning()
+        var known: [TicketOutcome] = []
+        var bytes = 0
+        for ticket in tickets where bytes < Self.outcomeBytesPerAnswer {
+            guard let outcome = shard.outcomes[ticket]?.outcome else { continue }
+            known.append(TicketOutcome(ticket: ticket, outcome: outcome))
+            bytes += outcome.byteCount
+        }
+        return known
     }
 
     // MARK: - Queries of whole shards
@@ -147,6 +159,7 @@ struct ShardUpdate {
         return shard.state.pointers.slots(of: index).subtracting(RangeSet(arriving))
     }
 
+    /// Runs a query without keys on those of its slots that this shard has whole. The other entries are hidden meanwhile.
     private func answer(_ query: SlotQuery) throws -> SlotQuery.Answer {
         try shard.checkRunning()
         let wanted = RangeSet(query.slots)
@@ -180,6 +193,7 @@ struct ShardUpdate {
         // Shards that disagree may be in different epochs, and then do not answer each other.
         let peers = shard.state.halt == nil ? known : []
         shard.state.survey = number
+        // The shard counts itself, so that a shard without peers reports at once.
         shard.state.pongsAwaited = peers.count + 1
         for peer in peers {
             try send(.ping(survey: number, received: shard.state.received[peer, default: 0]), to: peer)
@@ -187,6 +201,7 @@ struct ShardUpdate {
         try notePong(of: number)
     }
 
+    /// Stops all calls if a peer has received more messages than this shard has sent to that peer.
     private func compare(_ received: Int, with peer: Int) throws {
         guard received > shard.state.sent[peer, default: 0] else { return }
         try halt("shard \(peer) has received messages that shard \(index) has not sent")
@@ -195,22 +210,31 @@ struct ShardUpdate {
     private func notePong(of survey: Int) throws {
         guard survey == shard.state.survey, shard.state.pongsAwaited > 0 else { return }
         shard.state.pongsAwaited -= 1
-        guard shard.state.pongsAwaited == 0 else { return }
-        let state = shard.state
-        let present = state.pointers.slots(of: index).union(RangeSet(state.leaving ?? 0..<0))
+        if shard.state.pongsAwaited == 0 { try sendReport(on: survey) }
+    }
+
+    /// Returns the number of all entries, and of the entries in slots that this shard neither owns nor still sends.
+    func countEntries() -> (total: Int, inOtherSlots: Int) {
+        var present = shard.state.pointers.slots(of: index)
+        if let leaving = shard.state.leaving { present.insert(contentsOf: leaving) }
         let counted = visit(KeyedMapVisit(.count, slots: present.ranges))
+        return (counted.total, counted.total - counted.count)
+    }
+
+    private func sendReport(on survey: Int) throws {
+        let state = shard.state
+        let counted = countEntries()
         let damage: ShardReport.Damage? =
             if let entries = state.unreadable.first {
                 .undecodable(map: entries.name)
-            } else if counted.count < counted.total {
-                .leftBehind(count: counted.total - counted.count)
+            } else if counted.inOtherSlots > 0 {
+                .leftBehind(count: counted.inOtherSlots)
             } else {
                 state.conflicting.first.map { .conflicting(map: $0.name) }
             }
         try map.note(
             ShardReport(
                 shard: index, survey: survey, slots: Array(wholeSlots.ranges), orders: state.orders.map(\.number),
-                entries: counted.total,
-                heldSlots: state.holds.count, damage: damage))
+                entries: counted.total, heldSlots: state.holds.count, damage: damage))
     }
 }

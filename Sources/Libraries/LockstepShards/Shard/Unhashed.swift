@@ -13,6 +13,7 @@ struct Unhashed<Value: Codable & Sendable>: Codable, WireCodable, Sendable {
     func encode(to encoder: any Encoder) throws { try value.encode(to: encoder) }
 
     func write(to writer: inout WireWriter) throws {
+        // Only the writer of a hash unifies NaNs.
         if writer.unifiesNaN { try writer.write(false) } else { try writer.write(value) }
     }
 }

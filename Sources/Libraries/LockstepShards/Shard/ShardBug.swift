@@ -1,5 +1,5 @@
-/// A rule of the shards that a simulation can take out, to see that its checkers notice.
-package enum ShardFlaw: String, CaseIterable, Sendable {
+/// A bug that a simulation injects into the shards, to see that its checkers notice.
+package enum ShardBug: String, CaseIterable, Sendable {
     /// A query reads a slot that is lent.
     case readLent = "read-lent"
     /// An update changes a slot that is lent.
@@ -24,17 +24,4 @@ package enum ShardFlaw: String, CaseIterable, Sendable {
     case newFormEarly = "new-form-early"
     /// Each replica removes the entries of its own part, whichever replica's part is sent.
     case ownParts = "own-parts"
-}
-
-/// The settings of shards that only tests and simulations change.
-package struct ShardTuning: Sendable {
-    /// The most entries in one part of a move. A shard runs nothing else while it encodes or decodes them.
-    package var partEntries = 64
-    /// The most slots that a shard gives up at once.
-    package var partSlots = 256
-    /// Makes one in this many parts meet an entry that cannot move.
-    package var obstaclesOneIn: UInt64?
-    package var flaw: ShardFlaw?
-
-    package init() {}
 }

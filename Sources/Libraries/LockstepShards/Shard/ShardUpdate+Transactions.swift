@@ -2,7 +2,7 @@ import DequeModule
 
 // Calls whose keys are not all free in the shard at which they arrive.
 extension ShardUpdate {
-    /// The most calls that wait for one slot before tasks are refused.
+    /// The most calls that wait for one slot before tasks are refused. The queue is replicated state, so it needs a bound.
     private static let queueMax = 1 << 16
     /// The most bytes that a call borrows. It is no setting, because all replicas must decide alike.
     private static let loanBytesMax = 256 << 20
@@ -11,17 +11,16 @@ extension ShardUpdate {
     ///
     /// A task is told if the first slot has moved, and calls again. A timer and another group cannot, so their calls are passed on.
     func accept(_ call: EncodedCall, _ keys: [UInt64]) throws -> Redirection {
-        var caller = Errand.Caller.timer
-        var ticket = 0 as Int64
+        let caller: CrossShardTransaction.Caller
+        var ticket: Int64 = 0
         switch system.origin {
-        case .timer: break
+        case .timer: caller = .timer
         case .group(let address): caller = .group(address)
         case .task:
             let slot = Slot.of(digest: keys.first ?? 0)
-            if shard.state.epoch > 0, case let owner = shard.state.pointers[slot], owner != index {
-                return .moved(to: owner)
-            }
-            guard (shard.state.holds[slot]?.queue.count ?? 0) + shard.state.earlyCalls.count < Self.queueMax else {
+            if shard.state.epoch > 0, !shard.owns(slot) { return .moved(to: shard.state.pointers[slot]) }
+            let queued = shard.state.holds[slot]?.queue.count ?? 0
+            guard queued + shard.state.earlyCalls.count < Self.queueMax else {
                 throw LockstepError(
                     .overloaded,
                     "\(Self.queueMax) calls wait for slot \(slot) of \"\(family)\", which is the limit. Make fewer calls at once."
@@ -32,22 +31,26 @@ extension ShardUpdate {
             shard.state.lastTicket = ticket
             caller = .ticket(shard: index, number: ticket)
         }
-        let isReversed = flaw == .anyOrder && system.context.version.isMultiple(of: 2)
-        let errand = Errand(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
-        // A shard that has begun empty again waits for an epoch that has long begun. A survey reveals that.
-        if shard.state.epoch == 0, shard.state.earlyCalls.isEmpty { try map.beginSurvey(replacing: nil) }
-        if shard.state.epoch == 0 { shard.state.earlyCalls.append(errand) } else { try carry(errand) }
+        let isReversed = injectedBug == .anyOrder && system.context.version.isMultiple(of: 2)
+        let transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
+        if shard.state.epoch > 0 {
+            try carry(transaction)
+        } else {
+            // A shard that has begun empty again waits for an epoch that has long begun. A survey reveals that.
+            if shard.state.earlyCalls.isEmpty { try map.beginSurvey(replacing: nil) }
+            shard.state.earlyCalls.append(transaction)
+        }
         return .postponed(ticket: ticket)
     }
 
-    /// Takes an errand as far as it can go in this shard.
-    func carry(_ errand: consuming Errand) throws {
+    /// Takes a transaction as far as it can go in this shard.
+    func carry(_ transaction: consuming CrossShardTransaction) throws {
         var released: Deque<Int> = []
-        try advance(errand, hasTurnAt: nil, &released)
+        try advance(transaction, hasTurnAt: nil, &released)
         try drain(released)
     }
 
-    /// Takes back the entries that an errand has borrowed, and lets the calls for their slot go on.
+    /// Takes back the entries that a transaction has borrowed, and lets the calls for their slot go on.
     func takeBack(_ loan: Loan) throws {
         var released: Deque<Int> = []
         try giveBack(loan, &released)
@@ -58,41 +61,44 @@ extension ShardUpdate {
     func drain(_ slots: Deque<Int>) throws {
         var released = slots
         while let slot = released.popFirst() {
-            while shard.state.holds[slot]?.isLent == false, let errand = shard.state.holds[slot]?.queue.popFirst() {
-                try advance(errand, hasTurnAt: slot, &released)
+            while shard.state.holds[slot]?.isLent == false, let transaction = shard.state.holds[slot]?.queue.popFirst()
+            {
+                try advance(transaction, hasTurnAt: slot, &released)
             }
             if shard.state.holds[slot]?.isLent == false { shard.state.holds[slot] = nil }
         }
     }
 
+    /// Borrows the free slots of a transaction in their order, until the transaction runs, waits or travels on.
+    ///
     /// - Parameters:
-    ///   - turn: The slot in whose queue the errand was first.
+    ///   - turn: The slot in whose queue the transaction was first.
     ///   - released: Receives the slots of this shard whose loans have come back.
-    private func advance(_ errand: consuming Errand, hasTurnAt turn: Int?, _ released: inout Deque<Int>) throws {
+    private func advance(
+        _ transaction: consuming CrossShardTransaction, hasTurnAt turn: Int?, _ released: inout Deque<Int>
+    ) throws {
         func isFree(_ key: UInt64) -> Bool { Slot.of(digest: key) == turn || shard.isFree(Slot.of(digest: key)) }
-        while !errand.keys.allSatisfy(isFree) {
-            let slot = Slot.of(digest: errand.keys[0])
-            guard isFree(errand.keys[0]) else {
-                guard case let owner = shard.state.pointers[slot], owner != index else {
-                    return shard.state.holds[slot, default: SlotHold()].queue.append(errand)
-                }
-                return try send(.visit(errand), to: owner)
+        while !transaction.keys.allSatisfy(isFree) {
+            let slot = Slot.of(digest: transaction.keys[0])
+            guard isFree(transaction.keys[0]) else {
+                guard shard.owns(slot) else { return try send(.visit(transaction), to: shard.state.pointers[slot]) }
+                return shard.state.holds[slot, default: SlotHold()].queue.append(transaction)
             }
-            let keys = Array(errand.keys.prefix { Slot.of(digest: $0) == slot })
+            let keys = Array(transaction.keys.prefix { Slot.of(digest: $0) == slot })
             let copy = extractForTravel(.copy, keys)
             if let error = copy.failure {
-                return try finish(errand, with: Self.notEncoded(error, hasRun: false), &released)
+                return try finish(transaction, with: Self.notEncoded(error, hasRun: false), &released)
             }
-            errand.borrowedBytes.value += copy.copied.reduce(0) { $0 + $1.bytes.count }
-            guard errand.borrowedBytes.value <= Self.loanBytesMax else {
-                return try finish(errand, with: Self.tooLarge, &released)
+            transaction.borrowedBytes.value += copy.copied.reduce(0) { $0 + $1.bytes.count }
+            guard transaction.borrowedBytes.value <= Self.loanBytesMax else {
+                return try finish(transaction, with: Self.tooLarge, &released)
             }
             shard.state.holds[slot, default: SlotHold()].isLent = true
-            errand.keys.removeFirst(keys.count)
-            errand.borrowed.append(Loan(keys: keys, entries: Unhashed(copy.copied)))
+            transaction.keys.removeFirst(keys.count)
+            transaction.borrowed.append(Loan(keys: keys, entries: Unhashed(copy.copied)))
         }
-        let outcome = run(&errand)
-        try finish(errand, with: outcome, &released)
+        let outcome = run(&transaction)
+        try finish(transaction, with: outcome, &released)
     }
 
     /// Copies or takes the entries of some keys, in the form in which they travel.
@@ -107,27 +113,27 @@ extension ShardUpdate {
     }
 
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
-    private func run(_ errand: inout Errand) -> EncodedOutcome {
+    private func run(_ transaction: inout CrossShardTransaction) -> EncodedOutcome {
         if let error = system.skipError { return EncodedOutcome(.failure(error)) }
-        let received = errand.borrowed
+        let received = transaction.borrowed
         let saved = received.isEmpty ? nil : visit(KeyedMapVisit(.save))
         var failure: (any Error)?
         shard.borrowed = received
         defer { shard.borrowed = [] }
         // This shard may have the lent entries too, if it owns their slot or takes part in its move.
-        let own = errand.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries.value)) }
+        let own = transaction.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries.value)) }
         let isComplete = own.allSatisfy(\.unreadable.isEmpty)
-        shard.mode = .errand
-        let outcome = isComplete ? runCall(errand.call) : Self.notDecoded
+        shard.mode = .transaction
+        let outcome = isComplete ? runCall(transaction.call) : Self.notDecoded
         shard.mode = .delivery
         for (place, former) in own.enumerated() {
-            let keys = errand.borrowed[place].keys
+            let keys = transaction.borrowed[place].keys
             let changed = extractForTravel(.take, keys)
             failure = failure ?? changed.failure ?? changed.excess
             if isComplete, changed.failure == nil {
                 // The entries of a map that only a later release has go back as they came.
                 let unknown = received[place].entries.value.filter { shard.keyedMaps.presentNames[$0.name] == nil }
-                errand.borrowed[place].entries.value = changed.copied + unknown
+                transaction.borrowed[place].entries.value = changed.copied + unknown
             }
             if changed.failure != nil || !former.copied.isEmpty {
                 visit(KeyedMapVisit(.remove, keys: keys, adding: former.copied))
@@ -139,20 +145,24 @@ extension ShardUpdate {
         // The other entries must not keep their half of the update.
         saved.work = .showAll
         visit(saved)
-        errand.borrowed = received
+        transaction.borrowed = received
         return Self.notEncoded(failure, hasRun: true)
     }
 
-    private func finish(_ errand: Errand, with outcome: EncodedOutcome, _ released: inout Deque<Int>) throws {
-        var loans = errand.borrowed[...]
-        var companion = nil as Loan?
-        if case .ticket(let entry, _) = errand.caller, entry != index, let first = loans.first,
+    /// Sends a transaction's loans back to their slots, and its outcome to its caller.
+    private func finish(
+        _ transaction: CrossShardTransaction, with outcome: EncodedOutcome, _ released: inout Deque<Int>
+    ) throws {
+        var loans = transaction.borrowed[...]
+        // A loan that goes to the caller's shard travels with the outcome, which saves a message.
+        var companion: Loan?
+        if case .ticket(let entry, _) = transaction.caller, entry != index, let first = loans.first,
             shard.state.pointers[first.slot] == entry
         {
             companion = loans.removeFirst()
         }
         for loan in loans { try giveBack(loan, &released) }
-        switch errand.caller {
+        switch transaction.caller {
         case .ticket(index, let ticket): keep(outcome, of: ticket)
         case .ticket(let shard, let ticket): try send(.outcome(ticket: ticket, outcome, companion), to: shard)
         case .group(let address): try system.complete(address, with: outcome)
@@ -164,7 +174,9 @@ extension ShardUpdate {
     private func giveBack(_ loan: Loan, _ released: inout Deque<Int>) throws {
         let slot = loan.slot
         let owner = shard.state.pointers[loan.slot]
-        if flaw == .backToLender, owner != index, shard.state.orders.contains(where: { $0.to == owner }) { return }
+        if injectedBug == .backToLender, owner != index, shard.state.orders.contains(where: { $0.to == owner }) {
+            return
+        }
         guard owner == index else { return try send(.back(loan), to: owner) }
         guard shard.state.holds[slot]?.isArriving != true else {
             shard.state.holds[slot]?.returned = loan

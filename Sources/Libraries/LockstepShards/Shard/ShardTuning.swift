@@ -1,0 +1,14 @@
+/// The settings of shards that only tests and simulations change.
+package struct ShardTuning: Sendable {
+    /// The most entries in one part of a move. A shard runs nothing else while it encodes or decodes them.
+    package var partEntries = 64
+    /// The most slots that a shard gives up at once. The calls for these slots wait until their last part has arrived.
+    package var partSlots = 256
+    /// Makes one in this many parts meet an entry that cannot move.
+    package var obstaclesOneIn: UInt64?
+    package var injectedBug: ShardBug?
+    /// If set, a shard checks its invariants after each step of its protocol, and passes a violation to this function.
+    package var reportViolation: (@Sendable (Shard.InvariantViolation) -> Void)?
+
+    package init() {}
+}
