@@ -13,6 +13,9 @@ struct Misuse: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 }
 
+/// The lengths that an array or a piece may have. A greater length is a mistake, such as a negative number or a pointer.
+private let plausibleLengths = 0..<1 << 40
+
 extension String {
     init(text: UnsafePointer<CChar>?) throws {
         guard let text = text.flatMap(String.init(validatingCString:)) else {
@@ -32,7 +35,7 @@ extension [String] {
 
 extension Array where Element: BitwiseCopyable {
     init(_ start: UnsafePointer<Element>?, count: Int) throws {
-        guard count == 0 || start != nil, (0..<1 << 40).contains(count) else {
+        guard count == 0 || start != nil, plausibleLengths.contains(count) else {
             throw Misuse(
                 "An array of \(UInt(bitPattern: count)) elements is NULL, or too long. Pass its address and its length."
             )
@@ -57,7 +60,9 @@ extension Duration {
     /// Returns nil for a negative number, which stands for no limit or the usual limit.
     init?(timeout seconds: Double) {
         guard seconds >= 0 else { return nil }
-        self = .nanoseconds(Int64(min(seconds, 1e9) * 1e9))
+        // About 30 years stand for any longer time, so that a deadline in nanoseconds cannot overflow.
+        let secondsMax = 1e9
+        self = .nanoseconds(Int64(min(seconds, secondsMax) * 1e9))
     }
 }
 
@@ -105,7 +110,7 @@ extension [Value] {
     init(pieces start: UnsafePointer<lockstep_piece>?, count: Int) {
         // The failure below stands for the error, which can only be a wrong address or length.
         guard let pieces = try? [lockstep_piece](start, count: count),
-            pieces.allSatisfy({ (0..<1 << 40).contains($0.size) && ($0.size == 0 || $0.data != nil) })
+            pieces.allSatisfy({ plausibleLengths.contains($0.size) && ($0.size == 0 || $0.data != nil) })
         else {
             self = [.failure(PipelineError(.invalid, "A piece is NULL, or too long. Pass its address and its length."))]
             return
@@ -154,7 +159,8 @@ final class CItems: @unchecked Sendable {
 
     init(_ error: any Error) {
         let (code, message) = CResult.describe(error)
-        (fields.error_code, fields.error_message) = (text(code), text(message))
+        fields.error_code = text(code)
+        fields.error_message = text(message)
     }
 
     deinit { for allocation in allocations { allocation.deallocate() } }
@@ -198,7 +204,8 @@ final class CResult: @unchecked Sendable {
         self.outcome = outcome
         if let error = outcome.error {
             let (code, message) = Self.describe(error)
-            (fields.error_code, fields.error_message) = (UnsafePointer(strdup(code)), UnsafePointer(strdup(message)))
+            fields.error_code = UnsafePointer(strdup(code))
+            fields.error_message = UnsafePointer(strdup(message))
             if let (type, bytes) = (error as? LockstepError)?.encodedError {
                 fields.error_type = UnsafePointer(strdup(type))
                 value = bytes

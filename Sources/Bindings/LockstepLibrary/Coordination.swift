@@ -116,9 +116,8 @@ package func awaitEndOfHold(_ handle: UInt64) -> UInt64 {
 @_cdecl("lockstep_leader")
 package func askForLeader(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> UInt64 {
     Handles.begin {
-        let (process, office): (any Process, _) = (
-            try Handles.opened(handle, as: "client or member"), try String(text: office)
-        )
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        let office = try String(text: office)
         return {
             let leader = try await process.coordinate(office, timeout: nil) { coordination, _ in
                 try await coordination.election(office).leader
@@ -132,9 +131,8 @@ package func askForLeader(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> 
 package func waitAtBarrier(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ parties: Int, _ timeout: Double) -> UInt64
 {
     Handles.begin {
-        let (process, name): (any Process, _) = (
-            try Handles.opened(handle, as: "client or member"), try String(text: name)
-        )
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        let name = try String(text: name)
         return {
             Outcome(
                 number: try await process.coordinate(name, timeout: Duration(timeout: timeout)) {

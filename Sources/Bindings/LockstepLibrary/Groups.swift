@@ -39,7 +39,8 @@ private struct Invocation {
         }
         self.method = method
         consistency = [.linearizable, .leased, .local][Int(call.consistency)]
-        (timeout, arguments) = (Duration(timeout: call.timeout), try [UInt8](call.arguments))
+        timeout = Duration(timeout: call.timeout)
+        arguments = try [UInt8](call.arguments)
         let keyBytes: [[UInt8]] = call.keys.size == 0 ? [] : try WireReader.value(in: [UInt8](call.keys))
         keys = NamedKeys().adding(keyBytes.map { $0.withUnsafeBytes(KeyPosition.init(ofKeyBytes:)) })
     }
@@ -111,9 +112,8 @@ package func openActor(_ client: UInt64, _ name: UnsafePointer<CChar>?, _ schema
 {
     Handles.begin {
         let client = (try Handles.opened(client, as: "client") as ClientProcess).client
-        let (name, schema): (_, ActorSchema) = (
-            GroupID(try String(text: name)), try WireReader.value(in: [UInt8](schema))
-        )
+        let name = GroupID(try String(text: name))
+        let schema: ActorSchema = try WireReader.value(in: [UInt8](schema))
         let methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
         return {
             guard isSharded != 0 else {
@@ -158,9 +158,8 @@ package func invokeMethod(_ handle: UInt64, _ call: UnsafePointer<lockstep_call>
 package func askForOutcome(_ handle: UInt64, _ call: lockstep_bytes, _ timeout: Double) -> UInt64 {
     Handles.begin {
         let handle = try (Handles.opened(handle, as: "group") as OpenActor).group
-        let (group, call): (_, CallID) = (
-            (Duration(timeout: timeout).map(handle.within) ?? handle).group, try WireReader.value(in: [UInt8](call))
-        )
+        let group = (Duration(timeout: timeout).map(handle.within) ?? handle).group
+        let call: CallID = try WireReader.value(in: [UInt8](call))
         return { Outcome(value: try WireWriter.bytes(of: "\(try await group.outcome(of: call))")) }
     }
 }

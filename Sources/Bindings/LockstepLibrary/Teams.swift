@@ -16,6 +16,9 @@ private final class OpenTeam: Resource {
     /// The most elements of an operation that may run in an event loop, or on a member's poller.
     private static let briefMax = 1 << 14
 
+    /// The number of checks without a majority after which a participant leaves its team. There are four checks in a failure timeout.
+    private static let silentChecksMax = 20
+
     let team: Team
     /// The participants that owe newcomers the state, between `lockstep_admit` and `lockstep_transfer_state`.
     let veterans: Mutex<[Participant]?>
@@ -34,7 +37,7 @@ private final class OpenTeam: Resource {
         // checks are counted, because the time in which the whole job was suspended must not count.
         Task.detached { [weak self] in
             var silentChecks = 0
-            while self != nil, silentChecks < 20 {
+            while self != nil, silentChecks < Self.silentChecksMax {
                 try await sleep(for: max(node.configuration.failureTimeout / 4, .milliseconds(100)))
                 silentChecks = node.timeSinceLeaseExpired > .zero ? silentChecks + 1 : 0
             }
@@ -80,7 +83,8 @@ private final class OpenTeam: Resource {
 
     static func begin(_ handle: UInt64, _ traits: Operation.Traits, _ prepare: () throws -> Work) -> UInt64 {
         guard !Handles.areLost else { return .max }
-        var (open, traits) = (Result<OpenTeam, _> { try Handles.opened(handle, as: "team") }, traits)
+        let open = Result<OpenTeam, _> { try Handles.opened(handle, as: "team") }
+        var traits = traits
         // For a wrong handle, the operation below throws the error.
         if traits.isBrief { traits.executor = try? open.get().poller }
         let operation = Handles.begin(traits) {
@@ -111,7 +115,8 @@ private final class OpenTeam: Resource {
         guard !Handles.areLost else { return .max }
         let buffer = Result { try ElementBuffer(array) }
         // For a wrong array, the operation throws the error.
-        return begin(handle, .init(isBrief: (try? buffer.get().count) ?? 0 <= briefMax, borrows: true)) {
+        let count = (try? buffer.get().count) ?? 0
+        return begin(handle, .init(isBrief: count <= briefMax, borrows: true)) {
             try prepare(buffer.get())
         }
     }
@@ -131,9 +136,8 @@ package func joinTeam(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ given: 
     -> UInt64
 {
     Handles.begin {
-        let (process, name): (any Process, _) = (
-            try Handles.opened(handle, as: "client or member"), try String(text: name)
-        )
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        let name = try String(text: name)
         let given = try required(given)
         var options = Team.Options()
         if given.name != nil { options.name = try String(text: given.name) }
@@ -153,9 +157,8 @@ package func joinTeam(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ given: 
 @_cdecl("lockstep_census")
 package func countParticipants(_ handle: UInt64, _ name: UnsafePointer<CChar>?) -> UInt64 {
     Handles.begin {
-        let (process, name): (any Process, _) = (
-            try Handles.opened(handle, as: "client or member"), try String(text: name)
-        )
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        let name = try String(text: name)
         return {
             let census = try await process.collectives().census(of: name)
             return Outcome(value: try WireWriter.bytes(of: [census.participants, census.waiting]))

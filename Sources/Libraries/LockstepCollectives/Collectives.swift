@@ -23,6 +23,9 @@ public final class Collectives: Sendable {
         }
     }
 
+    /// The most bytes of a team's or a participant's name. Each contribution carries the team's name.
+    private static let nameBytesMax = 128
+
     let tuning: Tuning
     let teams: Teams.Handle
     let mailboxes: Mailboxes
@@ -59,8 +62,8 @@ public final class Collectives: Sendable {
         name = client.configuration.name
         isClient = true
         listener = Task { [changes = teams.group.changes] in
-            // After an error the participants still ask at intervals, and get that error themselves.
             var changes = changes.makeAsyncIterator()
+            // After an error the participants still ask at intervals, and get that error themselves.
             while (try? await changes.next()) != nil { mailboxes.ringAll() }
         }
     }
@@ -87,14 +90,15 @@ public final class Collectives: Sendable {
     ///   - options: The options of this participant.
     /// - Throws: ``CollectiveError`` with ``CollectiveError/Code/timedOut`` after ``Team/Options/timeout``, or `LockstepError`.
     public func team(_ name: String, size: Int, options: Team.Options = Team.Options()) async throws -> Team {
+        // The ID is never 0, which stands for no root in a signature.
         let participant = Participant(name: options.name ?? self.name, id: randomNumber() | 1)
-        guard [name, participant.name].allSatisfy({ (1...128).contains($0.utf8.count) }),
-            (1...TeamState.participantsMax).contains(size), options.timeout > .zero, options.minimumSize >= 1
-        else {
+        let hasValidNames = [name, participant.name].allSatisfy { (1...Self.nameBytesMax).contains($0.utf8.count) }
+        let hasValidSizes = (1...TeamState.participantsMax).contains(size) && options.minimumSize >= 1
+        guard hasValidNames, hasValidSizes, options.timeout > .zero else {
             throw CollectiveError(
                 .invalid,
                 """
-                The team "\(name.prefix(128))" cannot have a size of \(size) and a timeout of \(options.timeout). Give it 1 to \
+                The team "\(name.prefix(Self.nameBytesMax))" cannot have a size of \(size) and a timeout of \(options.timeout). Give it 1 to \
                 \(TeamState.participantsMax) participants, a positive timeout and `minimumSize`, and names of 1 to 128 bytes.
                 """)
         }

@@ -118,6 +118,13 @@ extension Team {
         }
     }
 
+    /// The size of the first pieces of a state. If a member refuses a piece as too large, the pieces shrink to an eighth.
+    private static let firstPieceBytes = 16 << 20
+    /// The size at which pieces stop shrinking, and a refusal becomes the operation's error.
+    private static let leastPieceBytes = 1024
+    /// The most bytes of an encoding error that a newcomer's error quotes.
+    private static let quotedErrorBytes = 1000
+
     /// The first byte of each piece of a state, which all participants get.
     private enum Piece: UInt8 {
         case more, last
@@ -129,7 +136,7 @@ extension Team {
     private nonisolated(nonsending) func giveState(_ state: some Encodable, from veterans: [Participant]) async throws
         -> [UInt8]
     {
-        var pieceBytes = 16 << 20
+        var pieceBytes = Self.firstPieceBytes
         sources: while let source = participants.first(where: veterans.contains) {
             var bytes = [UInt8]()
             var offset = 0
@@ -159,13 +166,15 @@ extension Team {
                         return piece.first.flatMap(Piece.init)
                     }
                     if kind == .failure, !veterans.contains(me) {
-                        let reason = String(decoding: bytes.prefix(1000), as: UTF8.self)
+                        let reason = String(decoding: bytes.prefix(Self.quotedErrorBytes), as: UTF8.self)
                         throw CollectiveError(
                             .invalid,
                             "\"\(source)\" cannot encode the state of \"\(name)\": \(reason). Fix its `encode(to:)`.")
                     }
                     if kind != .more { return bytes }
-                } catch let error as CollectiveError where error.code == .inputTooLarge && pieceBytes > 1024 {
+                } catch let error as CollectiveError
+                    where error.code == .inputTooLarge && pieceBytes > Self.leastPieceBytes
+                {
                     pieceBytes /= 8
                 }
             }
@@ -211,8 +220,8 @@ extension Team.Outcome {
 
     /// Returns the shares of all contributors as arrays, with `own` in the place of this participant.
     fileprivate func elements<Element: CollectiveElement>(own: [Element], of me: Participant) -> Agreed<[[Element]]> {
-        let value = zip(roster, receipt.shares).compactMap { seat, share in
-            seat.participant == me ? own : share.map { [Element](joining: [$0]) }
+        let value = zip(roster, receipt.shares).compactMap { entry, share in
+            entry.participant == me ? own : share.map { [Element](joining: [$0]) }
         }
         return Agreed(value: value, contributors: contributors)
     }

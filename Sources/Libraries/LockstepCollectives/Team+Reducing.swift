@@ -129,8 +129,8 @@ extension Team {
         into output: UnsafeMutableRawBufferPointer
     ) {
         input.withBytes(in: range) { own in
-            let operands = zip(outcome.roster, outcome.receipt.shares).compactMap { seat, share in
-                seat.participant.id == me.id ? Operand.own(own) : share.map(Operand.blob)
+            let operands = zip(outcome.roster, outcome.receipt.shares).compactMap { entry, share in
+                entry.participant.id == me.id ? Operand.own(own) : share.map(Operand.blob)
             }
             reduction.combine(operands, as: input.elementType, into: output)
         }

@@ -39,7 +39,7 @@ public final class Team: Sendable {
     /// The end of one round.
     struct Outcome {
         /// The participants of the round.
-        let roster: [Seat]
+        let roster: [RosterEntry]
         let receipt: Receipt
 
         var contributors: [Participant] {
@@ -59,13 +59,20 @@ public final class Team: Sendable {
         }
     }
 
+    private enum Activity {
+        case idle
+        /// The participant is in an operation, and may begin no other.
+        case operating
+        /// The participant has left for good.
+        case left
+    }
+
     private struct State {
         var round: UInt64 = 0
-        var roster: [Seat] = []
+        var roster: [RosterEntry] = []
         /// The participants that have the team's state, while this newcomer has not been given it.
         var veterans: [Participant]?
-        var isBusy = false
-        var hasLeft = false
+        var activity = Activity.idle
     }
 
     /// The team's name.
@@ -75,7 +82,7 @@ public final class Team: Sendable {
     let options: Options
     let collectives: Collectives
     /// The handle for calls that may take as long as the team's timeout.
-    private let patient: Teams.Handle
+    private let longCalls: Teams.Handle
     private let state = Mutex(State())
 
     init(_ name: String, as me: Participant, _ options: Options, in collectives: Collectives) {
@@ -83,7 +90,7 @@ public final class Team: Sendable {
         self.me = me
         self.options = options
         self.collectives = collectives
-        patient = collectives.teams.within(max(options.timeout, collectives.teams.group.usualTimeout))
+        longCalls = collectives.teams.within(max(options.timeout, collectives.teams.group.usualTimeout))
         collectives.mailboxes.open(me.id)
     }
 
@@ -96,7 +103,7 @@ public final class Team: Sendable {
     /// This participant's position in ``participants``.
     public var rank: Int { state.withLock { $0.roster.firstIndex { $0.participant.id == me.id } ?? 0 } }
 
-    var roster: [Seat] { state.withLock(\.roster) }
+    var roster: [RosterEntry] { state.withLock(\.roster) }
 
     /// True if this participant has joined a running team, until ``synchronize(_:)`` has given it the state.
     public var isNewcomer: Bool { veterans != nil }
@@ -111,7 +118,7 @@ public final class Team: Sendable {
 
     @discardableResult
     func beginLeaving() -> Task<Void, Never>? {
-        guard !state.withLock({ exchange(&$0.hasLeft, with: true) }) else { return nil }
+        guard state.withLock({ exchange(&$0.activity, with: .left) }) != .left else { return nil }
         collectives.mailboxes.close(me.id)
         // If the call fails, the others remove this participant after their timeout.
         return Task { [collectives, name, me] in try? await collectives.teams.leave(name, as: me.id) }
@@ -145,7 +152,7 @@ public final class Team: Sendable {
         let tolerance = Tolerance(failsOnLoss: options.onLoss == .fail, minimumSize: options.minimumSize)
         while true {
             do {
-                return try await patient.join(name, size: size, tolerance, as: me)
+                return try await longCalls.join(name, size: size, tolerance, as: me)
             } catch let error as LockstepError where error.code == .groupNotActive {
                 throw CollectiveError(
                     .timedOut,
@@ -162,17 +169,17 @@ public final class Team: Sendable {
         isSynchronizing: Bool = false, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
         try state.withLock { state in
-            guard !state.hasLeft else { throw CollectiveError.removed(from: name) }
-            guard !state.isBusy else {
+            guard state.activity != .left else { throw CollectiveError.removed(from: name) }
+            guard state.activity == .idle else {
                 throw CollectiveError(
                     .invalid, "\"\(me)\" has begun another operation of \"\(name)\". Await one before the next.")
             }
             guard state.veterans == nil || isSynchronizing else {
                 throw CollectiveError(.invalid, "\"\(me)\" is a newcomer in \"\(name)\". Call `synchronize` first.")
             }
-            state.isBusy = true
+            state.activity = .operating
         }
-        defer { state.withLock { $0.isBusy = false } }
+        defer { state.withLock { if $0.activity == .operating { $0.activity = .idle } } }
         return try await leavingOnError(body)
     }
 
@@ -199,11 +206,11 @@ public final class Team: Sendable {
     {
         let (round, roster) = state.withLock { ($0.round, $0.roster) }
         do {
-            try await patient.contribute(
+            try await longCalls.contribute(
                 contribution.data, bounds: contribution.bounds, signature, to: name, round: round, as: me.id)
         } catch let error as LockstepError where error.code == .messageTooLarge {
             let refusal = Signature(.tooLarge, count: contribution.data.count)
-            try await patient.contribute(Blob(), bounds: [], refusal, to: name, round: round, as: me.id)
+            try await longCalls.contribute(Blob(), bounds: [], refusal, to: name, round: round, as: me.id)
         }
         let receipt = try await receipt(from: round) { try await collectives.teams.expire(name, round: round) }
         guard receipt.decision.round == round else { throw CollectiveError.removed(from: name) }
@@ -241,13 +248,14 @@ public final class Team: Sendable {
     private nonisolated(nonsending) func receipt(
         from round: UInt64, expire: nonisolated(nonsending) () async throws -> Void
     ) async throws -> Receipt {
-        var waited = 0 as Int64
+        var waited: Int64 = 0
         var lookedAt = now()
-        var failingSince = nil as Int64?
+        var failingSince: Int64?
         while true {
             if let receipt = try await collectives.mailboxes.next(for: me.id) { return receipt }
-            guard !state.withLock(\.hasLeft) else { throw CollectiveError.removed(from: name) }
-            failingSince = failingSince ?? now()
+            guard state.withLock(\.activity) != .left else { throw CollectiveError.removed(from: name) }
+            let firstAttempt = failingSince ?? now()
+            failingSince = firstAttempt
             do {
                 // The replica of a member fills its mailbox, and the question only reveals a removal.
                 let receipt = try await collectives.teams.receipt(of: name, from: round, for: me.id)
@@ -255,7 +263,7 @@ public final class Team: Sendable {
                 failingSince = nil
                 if receipt != nil { continue }
             } catch let error as LockstepError where error.isTransient && !error.isMemberOut {
-                guard now() - (failingSince ?? 0) < options.timeout.nanoseconds else { throw error }
+                guard now() - firstAttempt < options.timeout.nanoseconds else { throw error }
             }
             // A long gap means that this process or the cluster has stood still. The other participants may have too, so it does not count.
             waited += min(now() - exchange(&lookedAt, with: now()), 3 * Mailboxes.checkInterval.nanoseconds)
@@ -272,7 +280,7 @@ public final class Team: Sendable {
         for (place, hasContributed) in receipt.decision.contributed.enumerated() {
             receipt.shares.append(
                 hasContributed
-                    ? try await patient.share(
+                    ? try await longCalls.share(
                         of: name, round: receipt.decision.round, from: place, for: me.id) : nil)
         }
         return receipt
@@ -291,11 +299,11 @@ public final class Team: Sendable {
     /// Returns the offsets that each member must receive; nil if all members keep all of them for clients.
     private func sharesOfMembers(_ shares: [Range<Int>]?, of count: Int) -> [UInt64: Range<Int>]? {
         var ofMembers: [UInt64: Range<Int>] = [:]
-        for (place, seat) in roster.enumerated() {
-            guard let member = seat.member else { return nil }
-            guard case let share = shares?[place] ?? 0..<count, !share.isEmpty,
-                case let known = ofMembers[member] ?? share
-            else { continue }
+        for (place, entry) in roster.enumerated() {
+            guard let member = entry.member else { return nil }
+            let share = shares?[place] ?? 0..<count
+            if share.isEmpty { continue }
+            let known = ofMembers[member] ?? share
             ofMembers[member] = min(known.lowerBound, share.lowerBound)..<max(known.upperBound, share.upperBound)
         }
         return ofMembers

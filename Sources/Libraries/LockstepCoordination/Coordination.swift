@@ -33,6 +33,7 @@ public final class Coordination: Sendable {
         /// the growth of tokens relies on clocks: see ``FencingToken``.
         public var group = {
             var options = GroupOptions()
+            // A reader that falls further behind must ask for the state of each of its requests.
             options.changesKept = 1 << 16
             return options
         }()
@@ -52,6 +53,9 @@ public final class Coordination: Sendable {
         }
     }
 
+    /// The time between two attempts of a call that has failed for a passing reason. It keeps an outage from spinning a task.
+    static let retryPause = Duration.milliseconds(100)
+
     let coordinator: Coordinator.Handle
     let store: Store.Handle
     let requests: PendingRequests
@@ -66,7 +70,8 @@ public final class Coordination: Sendable {
     private let declaredBy = Mutex<UInt64?>(nil)
 
     private init(
-        _ coordinator: Coordinator.Handle, _ store: Store.Handle, patience: Duration, on executor: (any TaskExecutor)?,
+        _ coordinator: Coordinator.Handle, _ store: Store.Handle, holdTimeout: Duration,
+        on executor: (any TaskExecutor)?,
         _ consistency: Consistency, grace: Duration? = nil, forgottenAfter: Duration? = nil
     ) {
         self.grace = grace
@@ -74,7 +79,7 @@ public final class Coordination: Sendable {
         self.store = store
         self.consistency = consistency
         self.forgottenAfter = forgottenAfter
-        let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
+        let scopes = Scopes(holdTimeout: holdTimeout) { coordinator.group.timeSinceLeaseExpired }
         self.scopes = scopes
         requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.noteExclusion() }
     }
@@ -94,14 +99,14 @@ public final class Coordination: Sendable {
         // A member that lost its replica could not give back its locks.
         group.needsReplica = true
         let placement = options.replicas.map { ReplicaPlacement.replicas($0, atLeast: 1) } ?? .everyone
-        try await self.init(on: node, grace: grace, patience: grace * 4 / 5, placement: placement, group)
+        try await self.init(on: node, grace: grace, holdTimeout: grace * 4 / 5, placement: placement, group)
     }
 
     /// - Parameters:
     ///   - grace: See ``Options/grace``.
-    ///   - patience: The time out of touch after which this process gives up its holds.
+    ///   - holdTimeout: The time out of touch after which this process gives up its holds.
     package convenience init(
-        on host: some GroupHost, grace: Duration, patience: Duration, placement: ReplicaPlacement = .everyone,
+        on host: some GroupHost, grace: Duration, holdTimeout: Duration, placement: ReplicaPlacement = .everyone,
         _ options: GroupOptions
     ) async throws {
         var options = options
@@ -114,7 +119,7 @@ public final class Coordination: Sendable {
         options.allowedAtMemoryLimit = ["remove"]
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
         // The local replica has executed every published change, and running on its thread saves a wake-up.
-        self.init(coordinator, store, patience: patience, on: host.executor, .local, grace: grace)
+        self.init(coordinator, store, holdTimeout: holdTimeout, on: host.executor, .local, grace: grace)
     }
 
     convenience init(_ client: Client, _ policy: MemberPolicy) async throws {
@@ -122,7 +127,7 @@ public final class Coordination: Sendable {
         let store = try await client.group(Store.self, Self.values, through: policy)
         let timeout = client.configuration.sessionTimeout
         self.init(
-            coordinator, store, patience: timeout * 4 / 5, on: nil, .linearizable, forgottenAfter: timeout * 2)
+            coordinator, store, holdTimeout: timeout * 4 / 5, on: nil, .linearizable, forgottenAfter: timeout * 2)
         // Start reading now, so that the first admission is not delayed.
         requests.beginReading()
     }
@@ -283,7 +288,7 @@ public final class Coordination: Sendable {
                     return false
                 }
                 // This runs in a task that nothing cancels, so the pause cannot fail.
-                try? await sleep(for: .milliseconds(100))
+                try? await sleep(for: Self.retryPause)
             }
         }
     }

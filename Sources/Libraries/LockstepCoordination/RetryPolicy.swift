@@ -27,5 +27,9 @@ public struct RetryPolicy: Codable, Sendable, Hashable {
     }
 
     /// The pause after an attempt that has failed, counted from 1.
-    func pause(after attempt: Int) -> Duration { min(pause.clamped * (1 << min(attempt - 1, 30)), pauseMax) }
+    func pause(after attempt: Int) -> Duration {
+        // Further doublings could overflow, and 30 of them turn a millisecond into twelve days.
+        let doublings = min(attempt - 1, 30)
+        return min(pause.clamped * (1 << doublings), pauseMax)
+    }
 }

@@ -20,6 +20,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 
     /// The longest result that a consumer may give, encoded.
     private static var resultBytesMax: Int { 1 << 15 }
+    /// The most characters of a consumer's error that its item keeps, because the text becomes replicated state.
     private static var failureLengthMax: Int { 1000 }
 
     init(_ coordination: Coordination, _ name: String, _ retries: RetryPolicy) {
@@ -183,12 +184,12 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             guard isDone else { throw LockstepError.lost(key) }
             return value
         } catch {
-            let isItsFault =
-                hasBegun
-                && !(error is CancellationError || Task.isCancelled || (error as? LockstepError)?.code == .lost)
+            let wasInterrupted =
+                error is CancellationError || Task.isCancelled || (error as? LockstepError)?.code == .lost
+            let isFailedAttempt = hasBegun && !wasInterrupted
             let reason = String("\(error)".prefix(Self.failureLengthMax))
             await coordination.giveBack {
-                guard isItsFault else { return try await giveBack(ticket) }
+                guard isFailedAttempt else { return try await giveBack(ticket) }
                 try await coordinator.fail(key, ticket: ticket, because: reason)
             }
             throw error

@@ -45,6 +45,11 @@ actor RedisLoop {
     }
 }
 
+extension TimeAmount {
+    /// Creates a time that a client has asked for. It is at most 35 years, so that a deadline in nanoseconds cannot overflow.
+    init(clampingMilliseconds milliseconds: Int) { self = .milliseconds(Int64(min(milliseconds, 1 << 40))) }
+}
+
 /// The place at which one task waits until something has happened.
 @RedisLoop
 final class Signal {

@@ -6,6 +6,9 @@ import NIOCore
 /// The state that the connections of one ``RedisServer`` share.
 @RedisLoop
 final class Server {
+    /// The time without a lease after which subscribers are disconnected. They cannot tell a quiet channel from a node that is cut off.
+    private static let subscriberContactTimeout = Duration.seconds(5)
+
     let node: Node
     let configuration: PortConfiguration
     let dispatcher: Dispatcher
@@ -59,8 +62,7 @@ final class Server {
         housekeeping = Task {
             // A sleep fails only if the task is cancelled, which ends the loop.
             repeat {
-                // A subscriber cannot tell a quiet channel from a node that is cut off.
-                if node.timeSinceLeaseExpired > .seconds(5) { subscribers.disconnectAll() }
+                if node.timeSinceLeaseExpired > Self.subscriberContactTimeout { subscribers.disconnectAll() }
                 dispatcher.refreshLayout()
             } while (try? await Task.sleep(for: .seconds(1))) != nil
         }

@@ -50,6 +50,8 @@ public struct PortConfiguration: Sendable {
     /// The time for which a server that stops keeps a socket after its last answer. Closing a socket with unread input resets the
     /// connection, and discards the answers that are still on their way.
     package static let linger = TimeAmount.milliseconds(200)
+    /// The most sockets beyond ``connectionsMax``. A refused client keeps its socket until it has read the reason, and such sockets
+    /// must not take the descriptors of the log.
     private static let refusedMax = 32
 
     /// Returns whether a guess is the password. Any guess is right if there is no password.
@@ -105,7 +107,6 @@ public struct PortConfiguration: Sendable {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
         do {
             return try await bootstrap.listen(at: address) { channel in
-                // A refused client keeps its socket until it has read the reason. Such sockets must not take the descriptors of the log.
                 guard count.value - Self.refusedMax < connectionsMax else { throw ChannelError.ioOnClosedChannel }
                 count.value += 1
                 channel.closeFuture.whenComplete { _ in count.value -= 1 }

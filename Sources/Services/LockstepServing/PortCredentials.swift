@@ -9,6 +9,9 @@ import NIOCore
 
 /// The certificate and the key of a port for the clients of another system.
 struct PortCredentials: StreamCredentials {
+    /// The seconds before its expiry from which a certificate is logged: 30 days, to leave time for a renewal.
+    private static let warningSeconds = 30 * 86_400
+
     let validUntil: Int
     /// Prepares a new connection for TLS.
     let encrypt: @Sendable (any Channel) throws -> Void
@@ -31,7 +34,7 @@ struct PortCredentials: StreamCredentials {
                     "\"\(certificateFile)\" and \"\(keyFile)\" must be readable PEM files with a certificate and its key: \(error)."
                 )
             }
-            guard let logger, validUntil < time(nil) + 30 * 86_400 else { return }
+            guard let logger, validUntil < time(nil) + Self.warningSeconds else { return }
             logger.warning(
                 "the port's certificate has expired or expires soon: replace its files",
                 metadata: ["file": "\(certificateFile)", "valid until": "\(utcText(validUntil))"])

@@ -10,7 +10,7 @@ struct CutOffTests {
     @Test("A holder's closure is cancelled after its node's lease expires")
     func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
-            let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
+            let scopes = Scopes(holdTimeout: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
             let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
             let running = Task {
                 await code {
@@ -28,7 +28,7 @@ struct CutOffTests {
     @Test("A closure that returns after its hold expired throws `lost`")
     func expiredHoldThrowsLost() async throws {
         let time = Shared(Duration.zero)
-        let scopes = Scopes(patience: .seconds(3600)) { time.withLock { $0 } }
+        let scopes = Scopes(holdTimeout: .seconds(3600)) { time.withLock { $0 } }
         let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
         #expect(try await scopes.run(grant, of: "x") { 5 } == 5)
         let failure = await code {
@@ -40,7 +40,7 @@ struct CutOffTests {
     /// The lease of the next incarnation is fresh, so it cannot reveal the loss.
     @Test("A closure whose lock was granted before an exclusion is cancelled, even if it begins afterwards")
     func grantOfAFormerIncarnation() async throws {
-        let scopes = Scopes(patience: .seconds(3600)) { .zero }
+        let scopes = Scopes(holdTimeout: .seconds(3600)) { .zero }
         let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: scopes.exclusionCount)
         scopes.noteExclusion()
         #expect(

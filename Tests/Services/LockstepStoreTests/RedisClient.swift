@@ -4,6 +4,7 @@ import Lockstep
 import LockstepRedis
 import LockstepShards
 import LockstepTesting
+import Testing
 
 @testable import LockstepStore
 
@@ -121,9 +122,15 @@ struct TestStore {
         configuration: PortConfiguration = .init(listen: "127.0.0.1:0"),
         _ body: (TestStore) async throws -> Void
     ) async throws {
+        // A replica runs outside the test's task, so a task of the test records the violations of its invariants.
+        let (violations, reporter) = AsyncStream<InvariantViolation>.makeStream()
+        Task { for await violation in violations { Issue.record(violation) } }
+        defer { reporter.finish() }
         let tasks = nodes.map { node in
             Task {
-                let namespace = try await node.namespace(shards: shards, placement: placement, options: options)
+                let namespace = try await node.namespace(
+                    Namespace.defaultName, shards: shards, placement: placement, options: options,
+                    reportViolation: { reporter.yield($0) })
                 return (namespace, try await RedisServer(serving: namespace, on: node, configuration))
             }
         }

@@ -25,7 +25,7 @@ final class CoordinationProgram: Program, @unchecked Sendable {
         do {
             let coordination = try await Coordination(
                 on: engine.member, grace: flaw == .noGrace ? .zero : grace,
-                patience: flaw == .untold ? .seconds(3600) : grace * 4 / 5, options)
+                holdTimeout: flaw == .untold ? .seconds(3600) : grace * 4 / 5, options)
             guard !engine.hasEnded else { return }
             let process = engine.process
             let party = CoordinationParty(process.name, coordination, workload) { process.isAlive && process.runs }

@@ -17,8 +17,10 @@ protocol Locator<Key> {
 @usableFromInline
 struct ByKey<Key: TreeKey>: Locator {
     @usableFromInline let key: Key
-    /// The bounds of the digests in the present node, for keys that are ordered by them.
-    @usableFromInline var (low, high): (UInt64, UInt64) = (0, .max)
+    /// The lower bound of the digests in the present node, for keys that are ordered by their digests.
+    @usableFromInline var low: UInt64 = 0
+    /// The upper bound of the digests in the present node.
+    @usableFromInline var high = UInt64.max
     /// The number of entries below the present node, from its parent. Reading it from a leaf would be a cache miss of its own.
     @usableFromInline var count: Int?
 

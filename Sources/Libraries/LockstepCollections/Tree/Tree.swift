@@ -29,7 +29,8 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     /// Takes a value out of its entry, until ``putBack(_:at:)`` or ``remove(at:)``; nil if there is no such entry.
     @inlinable
     mutating func take(at locator: some Locator<Key>) -> Element? {
-        var (locator, element): (_, Element?) = (locator, nil)
+        var locator = locator
+        var element: Element?
         _ = root.change(at: &locator) { entry in element = entry.value.take().map { (entry.key, $0) } }
         return element
     }
@@ -77,7 +78,7 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
             var slot = 0
             while slot + 1 < node.children.count, isBefore(node.children[slot + 1].bound) {
                 rank = rank + node.children[slot].count
-                slot = slot + 1
+                slot += 1
             }
             node = node.children[slot].node
         }
@@ -126,8 +127,8 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
             }
             guard slot < leaf.count, let value = leaf[slot].value else { return nil }
             defer {
-                slot = slot + 1
-                rank = rank + 1
+                slot += 1
+                rank += 1
             }
             return (leaf[slot].key, value)
         }

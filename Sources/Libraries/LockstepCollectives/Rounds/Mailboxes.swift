@@ -35,11 +35,11 @@ final class Mailboxes: Sendable {
     func close(_ id: UInt64) { state.withLock { $0.mailboxes.removeValue(forKey: id) }?.waiter?.succeed(()) }
 
     /// Gives the participants of this process their shares of a contribution.
-    func put(_ contribution: Contribution, from contributor: Int, among roster: [Seat]) {
+    func put(_ contribution: Contribution, from contributor: Int, among roster: [RosterEntry]) {
         state.withLock { state in
-            for (place, seat) in roster.enumerated() {
+            for (place, entry) in roster.enumerated() {
                 // A participant without a mailbox is in another process, or has left.
-                guard let index = state.mailboxes.index(forKey: seat.participant.id) else { continue }
+                guard let index = state.mailboxes.index(forKey: entry.participant.id) else { continue }
                 if state.mailboxes.values[index].shares.isEmpty {
                     state.mailboxes.values[index].shares = Array(repeating: nil, count: roster.count)
                 }
@@ -52,8 +52,8 @@ final class Mailboxes: Sendable {
     /// Gives a decision to the participants of this process that remain in the team.
     func put(_ decision: Decision) {
         let waiters = state.withLock { state in
-            decision.roster.compactMap { seat -> PendingReply? in
-                guard let index = state.mailboxes.index(forKey: seat.participant.id) else { return nil }
+            decision.roster.compactMap { entry -> PendingReply? in
+                guard let index = state.mailboxes.index(forKey: entry.participant.id) else { return nil }
                 let shares = exchange(&state.mailboxes.values[index].shares, with: [])
                 state.mailboxes.values[index].receipt = Receipt(decision: decision, shares: shares)
                 return state.mailboxes.values[index].waiter.take()

@@ -1,11 +1,12 @@
 import Lockstep
 
-/// A participant, and the process whose end removes it.
+/// A participant in the roster of a team, with the process whose end removes that participant.
 @Wire
-struct Seat: Sendable, Hashable, Codable {
+struct RosterEntry: Sendable, Hashable, Codable {
     let participant: Participant
     /// The incarnation of a member; nil for a client.
     let member: UInt64?
+    /// The session of a client; nil for a member.
     let session: SessionKey?
 }
 
@@ -31,11 +32,13 @@ struct Contribution: Sendable, Codable {
 
     /// Returns true if the shares fit a roster.
     func isValid(for count: Int) -> Bool {
-        bounds.isEmpty
-            || bounds.count == 2 * count
-                && (0..<count).allSatisfy {
-                    0 <= bounds[2 * $0] && bounds[2 * $0] <= bounds[2 * $0 + 1] && bounds[2 * $0 + 1] <= data.count
-                }
+        if bounds.isEmpty { return true }
+        guard bounds.count == 2 * count else { return false }
+        return (0..<count).allSatisfy { place in
+            let start = bounds[2 * place]
+            let end = bounds[2 * place + 1]
+            return 0 <= start && start <= end && end <= data.count
+        }
     }
 
     func share(of place: Int) -> Blob { bounds.isEmpty ? data : data[bounds[2 * place]..<bounds[2 * place + 1]] }
@@ -49,7 +52,7 @@ struct Decision: Sendable, Codable {
     /// For each place in the round's roster, true if that participant has contributed.
     let contributed: [Bool]
     /// The roster of the next round: the survivors, and then the newcomers.
-    let roster: [Seat]
+    let roster: [RosterEntry]
     /// The number of newcomers.
     let admitted: Int
     /// The error of all participants, if their signatures differ or an input was too large.
@@ -69,28 +72,33 @@ struct Receipt: Sendable, Codable {
 /// A team goes through **rounds**. The **roster** of a round is fixed by the decision of the round before, so all participants know it
 /// when they contribute. The round is decided when each participant of the roster has contributed or is gone.
 struct TeamState: Sendable, Codable {
+    /// The most participants of a team. Each decision carries the whole roster to every participant.
     static let participantsMax = 256
 
     /// A participant that waits for the team to form, or to admit it.
     struct Applicant: Sendable, Codable {
-        let seat: Seat
+        let entry: RosterEntry
         /// The number of participants that it expects to form the team.
         let size: Int
+
+        // The state travels between the releases of an upgrade, so a field keeps its first name there.
+        private enum CodingKeys: String, CodingKey { case entry = "seat", size }
     }
 
     let tolerance: Tolerance
     /// The number of the open round.
     private(set) var round: UInt64 = 0
-    private(set) var roster: [Seat] = []
+    private(set) var roster: [RosterEntry] = []
     private(set) var waiting: [Applicant] = []
-    /// For each place in the roster.
+    /// For each place in the roster, the signature of that participant's contribution; nil until it has contributed.
     private var signatures: [Signature?] = []
+    /// For each place in the roster, true if that participant has left, has died or was too late.
     private var isGone: [Bool] = []
     /// The inputs of the open round. They are kept only for clients, which may fetch their shares from any member.
     private var inputs: [Contribution?] = []
     /// The last decision, with the roster and the inputs of its round.
     private var last: Decision?
-    private var lastRoster: [Seat] = []
+    private var lastRoster: [RosterEntry] = []
     private var lastInputs: [Contribution?] = []
 
     init(_ tolerance: Tolerance) { self.tolerance = tolerance }
@@ -109,7 +117,7 @@ struct TeamState: Sendable, Codable {
 
     /// Notes a contribution, and returns its place in the roster. Returns nil unless the round waits for it.
     mutating func add(_ contribution: Contribution, _ signature: Signature, of id: UInt64, to round: UInt64) -> (
-        place: Int, roster: [Seat]
+        place: Int, roster: [RosterEntry]
     )? {
         guard round == self.round, let place = place(of: id), signatures[place] == nil,
             contribution.isValid(for: roster.count)
@@ -122,8 +130,8 @@ struct TeamState: Sendable, Codable {
     }
 
     /// Notes that some participants are gone. Their contributions to the open round still count.
-    mutating func remove(where isLost: (Seat) -> Bool) {
-        waiting.removeAll { isLost($0.seat) }
+    mutating func remove(where isLost: (RosterEntry) -> Bool) {
+        waiting.removeAll { isLost($0.entry) }
         for place in roster.indices where isLost(roster[place]) { isGone[place] = true }
     }
 
@@ -138,10 +146,9 @@ struct TeamState: Sendable, Codable {
             let first = signatures.firstIndex(where: { $0 != nil }), let signature = signatures[first]
         else { return nil }
         let failure = failure(comparingWith: first, in: team)
-        let admits =
-            signature.operation == .synchronize && failure == nil
-            && !(tolerance.failsOnLoss && signatures.contains(nil))
-        let newcomers = admits ? exchange(&waiting, with: []).map(\.seat) : []
+        let failsByLoss = tolerance.failsOnLoss && signatures.contains(nil)
+        let admits = signature.operation == .synchronize && failure == nil && !failsByLoss
+        let newcomers = admits ? exchange(&waiting, with: []).map(\.entry) : []
         let survivors = isGone.contains(true) ? roster.indices.filter { !isGone[$0] }.map { roster[$0] } : roster
         return end(
             with: newcomers.isEmpty ? survivors : survivors + newcomers, admitted: newcomers.count, failure: failure)
@@ -150,13 +157,13 @@ struct TeamState: Sendable, Codable {
     private mutating func form() -> Decision? {
         guard let size = waiting.first?.size, waiting.count >= size else { return nil }
         defer { waiting.removeFirst(size) }
-        let founders = waiting.prefix(size).map(\.seat).sorted {
+        let founders = waiting.prefix(size).map(\.entry).sorted {
             ($0.participant.name, $0.participant.id) < ($1.participant.name, $1.participant.id)
         }
         return end(with: founders, admitted: 0, failure: nil)
     }
 
-    private mutating func end(with next: [Seat], admitted: Int, failure: CollectiveError?) -> Decision {
+    private mutating func end(with next: [RosterEntry], admitted: Int, failure: CollectiveError?) -> Decision {
         let decision = Decision(
             round: round, contributed: signatures.map { $0 != nil }, roster: next, admitted: admitted,
             failure: failure)
@@ -167,7 +174,7 @@ struct TeamState: Sendable, Codable {
         return decision
     }
 
-    private mutating func begin(_ round: UInt64, with roster: [Seat]) {
+    private mutating func begin(_ round: UInt64, with roster: [RosterEntry]) {
         self.round = round
         self.roster = roster
         signatures = Array(repeating: nil, count: roster.count)

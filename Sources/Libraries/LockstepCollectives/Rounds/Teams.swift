@@ -8,6 +8,7 @@ distributed actor Teams: ViewAware, ClientAware {
     typealias Change = Bool
 
     static let group: GroupID = "collectives.teams"
+    /// The most teams of a cluster. A view change visits all of them in one update.
     private static let teamsMax = 1024
     /// The most bytes of shares that a client gets with a decision. It fetches larger shares one by one.
     private static let receiptBytesMax = 1 << 15
@@ -41,7 +42,8 @@ distributed actor Teams: ViewAware, ClientAware {
             )
         }
         let member = context.client == nil ? context.caller.incarnation : nil
-        state.add(.init(seat: Seat(participant: participant, member: member, session: context.client), size: size))
+        state.add(
+            .init(entry: RosterEntry(participant: participant, member: member, session: context.client), size: size))
         teams[team] = state
         decide(team)
     }
@@ -74,13 +76,12 @@ distributed actor Teams: ViewAware, ClientAware {
     @Query
     distributed func receipt(of team: String, from round: UInt64, for id: UInt64) throws -> Receipt? {
         guard let state = teams[team],
-            state.place(of: id) != nil || state.waiting.contains(where: { $0.seat.participant.id == id })
+            state.place(of: id) != nil || state.waiting.contains(where: { $0.entry.participant.id == id })
         else { throw CollectiveError.removed(from: team) }
         guard let decision = state.decision(from: round, for: id) else { return nil }
         let shares = state.lastShares(of: id)
-        return Receipt(
-            decision: decision, shares: shares.reduce(0) { $0 + ($1?.count ?? 0) } <= Self.receiptBytesMax ? shares : []
-        )
+        let bytes = shares.reduce(0) { $0 + ($1?.count ?? 0) }
+        return Receipt(decision: decision, shares: bytes <= Self.receiptBytesMax ? shares : [])
     }
 
     /// Returns one contributor's share for a client in the last round.
@@ -116,7 +117,7 @@ distributed actor Teams: ViewAware, ClientAware {
 
     func sessionEnded(_ session: SessionKey) { remove { $0.session == session } }
 
-    private func remove(where isLost: (Seat) -> Bool) {
+    private func remove(where isLost: (RosterEntry) -> Bool) {
         for team in teams.keys.sorted() {
             teams[team]?.remove(where: isLost)
             decide(team)

@@ -137,7 +137,7 @@ final class PendingRequests: Sendable {
         case .gone: end([ticket]) { _ in .failure(LockstepError.missed(key)) }
         case nil:
             // If no answer can come any more, the reader of the changes ends all requests. Nothing cancels this task or its pause.
-            try? await sleep(for: .milliseconds(100))
+            try? await sleep(for: Coordination.retryPause)
             state.withLock { if $0.turns[ticket.number] != nil { $0.inDoubt.insert(ticket.number) } }
         }
     }

@@ -4,7 +4,7 @@ import Synchronization
 /// The tasks that run under this process's holds. All are cancelled when the holds may have passed to another process.
 final class Scopes: Sendable {
     /// The time that this process may be out of touch: less than the cluster keeps a silent process's holds.
-    private let patience: Duration
+    private let holdTimeout: Duration
     private let timeSinceLeaseExpired: @Sendable () -> Duration
     private let state = Mutex(State())
 
@@ -17,8 +17,8 @@ final class Scopes: Sendable {
         var exclusionCount = 0
     }
 
-    init(patience: Duration, timeSinceLeaseExpired: @escaping @Sendable () -> Duration) {
-        self.patience = patience
+    init(holdTimeout: Duration, timeSinceLeaseExpired: @escaping @Sendable () -> Duration) {
+        self.holdTimeout = holdTimeout
         self.timeSinceLeaseExpired = timeSinceLeaseExpired
     }
 
@@ -75,31 +75,31 @@ final class Scopes: Sendable {
     }
 
     /// True if this process's holds may have passed to another process.
-    var isLost: Bool { timeSinceLeaseExpired() >= patience }
+    var isLost: Bool { timeSinceLeaseExpired() >= holdTimeout }
 
     /// True if no view can exist without this process.
     var isInTouch: Bool { timeSinceLeaseExpired() == .zero }
 
     /// Returns when another process may hold the tickets of this one.
     func waitUntilLost() async throws {
-        while case let left = patience - timeSinceLeaseExpired(), left > .zero { try await sleep(for: left) }
+        while case let left = holdTimeout - timeSinceLeaseExpired(), left > .zero { try await sleep(for: left) }
     }
 
     /// Checks that this process is in touch with the cluster, while any body runs.
     private func watch() async throws {
         while !state.withLock({ $0.stopsWatching() }) {
-            let left = patience - timeSinceLeaseExpired()
+            let left = holdTimeout - timeSinceLeaseExpired()
             if left > .zero { try await sleep(for: left) } else { cancelAll() }
         }
     }
 
-    /// Cancels everything, now and later, and returns when nothing runs any more, or after ``patience``.
+    /// Cancels everything, now and later, and returns when nothing runs any more, or after ``holdTimeout``.
     func end() async {
         state.withLock { $0.hasEnded = true }
         cancelAll()
         let pause = Duration.milliseconds(2)
         var waited = Duration.zero
-        while waited < patience, state.withLock({ $0.runningCount > 0 }) {
+        while waited < holdTimeout, state.withLock({ $0.runningCount > 0 }) {
             // Only a cancellation ends the pause early, and the node should then leave sooner.
             try? await sleep(for: pause)
             waited += pause

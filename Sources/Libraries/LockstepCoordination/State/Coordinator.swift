@@ -464,11 +464,16 @@ distributed actor Coordinator: ViewAware, ClientAware {
 }
 
 extension Coordinator: LockReporting {
-    /// Prefers the gates that have waiters. Updates wait meanwhile, so it looks at 10,000 gates at most.
+    /// The most gates that a report looks at, because updates wait meanwhile.
+    private static let reportedGatesMax = 10_000
+
+    /// Describes some gates for the monitoring port, first those that have waiters.
     func locks(among members: [View.Member]) -> [LockStatus] {
         func list(awaited: Bool) -> [LockStatus] {
-            gates.prefix(10_000).lazy.filter { ($0.value.waitingCount > 0) == awaited }.prefix(LockStatus.countMax)
-                .sorted { $0.key < $1.key }.map { $0.value.status(as: $0.key, among: members) }
+            gates.prefix(Self.reportedGatesMax).lazy.filter { ($0.value.waitingCount > 0) == awaited }.prefix(
+                LockStatus.countMax
+            )
+            .sorted { $0.key < $1.key }.map { $0.value.status(as: $0.key, among: members) }
         }
         return Array((list(awaited: true) + list(awaited: false)).prefix(LockStatus.countMax))
     }

@@ -125,7 +125,8 @@ struct ItemQueue: Codable, Sendable, Equatable {
         let before = waiting.count
         waiting.removeAll(where: isGone)
         let back = takeHanded { isGone($0.party) }
-        var (living, told): ([Item], [Party]) = ([], [])
+        var living: [Item] = []
+        var told: [Party] = []
         for var item in back {
             if isFailure, item.attempts >= item.retries.attemptsMax {
                 item.failure = "The consumer ended before finishing the item, in the last of \(item.attempts) attempts."

@@ -247,7 +247,7 @@ final class ShardRouter: Sendable {
             if let failure {
                 outcomes = calls.map { _ in ReplyOutcome(error: failure) }
             } else {
-                if let pause = Self.pause(before: calls) {
+                if let pause = Self.backoff(before: calls) {
                     // The task is detached, so nothing cancels the pause.
                     try? await sleep(for: pause)
                 }
@@ -260,7 +260,7 @@ final class ShardRouter: Sendable {
     /// Returns the pause before a batch whose calls have all been redirected more than twice; otherwise nil.
     ///
     /// Such calls bounce between two shards until the first part of their slot has arrived.
-    private static func pause(before calls: [Routed]) -> Duration? {
+    private static func backoff(before calls: [Routed]) -> Duration? {
         guard let hops = calls.lazy.map(\.hops).min(), hops > 2 else { return nil }
         return min(.microseconds(100 * hops), .milliseconds(20))
     }

@@ -11,6 +11,9 @@ struct Caller: Sendable {
     /// The time for which a call is repeated while the cluster cannot take it.
     static let holdMax = TimeAmount.seconds(30)
 
+    /// The time between two attempts of a refused call. It is short, because it adds to each client's failover.
+    private static let retryPause = Duration.milliseconds(10)
+
     @RedisLoop var hasGivenUp: Bool { connection?.hasGivenUp(since: start) == true }
 
     /// Repeats a call as long as it certainly has not run, the client waits, and the time is not up.
@@ -22,10 +25,9 @@ struct Caller: Sendable {
             do {
                 return try await call()
             } catch let error as LockstepError {
-                guard .now() < start + Self.holdMax,
-                    error.isTemporaryRefusal || isRepeatable && error.isUnavailable
-                else { throw error }
-                try await Task.sleep(for: .milliseconds(10))
+                let mayRepeat = error.isTemporaryRefusal || (isRepeatable && error.isUnavailable)
+                guard mayRepeat, .now() < start + Self.holdMax else { throw error }
+                try await Task.sleep(for: Self.retryPause)
                 if let connection, connection.hasGivenUp(since: start, wasRefused: true) {
                     // If the server ends the connection, the client still waits for the reason.
                     if connection.isStopping { throw error }
@@ -71,7 +73,9 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     private let send: Send
     private var waiting: Deque<Entry> = []
-    private let (sendersMax, batchBytes): (Int, Int)
+    private let sendersMax: Int
+    private let batchBytes: Int
+    /// The number of tasks that send batches, each one batch at a time.
     private var senders = 0
     /// True while a sender has been started, and has not taken its first batch.
     private var isStarting = false
@@ -96,7 +100,7 @@ final class Batcher<Input: Sendable, Output: Sendable> {
     private func startSender() {
         guard !isStarting, senders < sendersMax else { return }
         isStarting = true
-        senders = senders + 1
+        senders += 1
         RedisLoop.start { await self.sendAll() }
     }
 

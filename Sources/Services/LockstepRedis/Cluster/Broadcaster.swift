@@ -87,6 +87,7 @@ final class Broadcaster {
         self.group = group
         self.listener = listener
         receiver = try Callback(Broadcasts.self, in: group.group.id, method: "relay(_:)")
+        // One call at a time keeps the posts of this node in their order.
         batcher = Batcher(callsMax: 1, batchBytes: 128 << 10) { posts, _ in try await group.post(posts) }
     }
 

@@ -13,6 +13,14 @@ final class Dispatcher {
         case keys([KeyPosition])
     }
 
+    /// The time without a lease after which the node counts as cut off. A failover takes less.
+    private static let contactTimeout = Duration.milliseconds(500)
+    /// The least time between two questions for the layout. During a resize each redirected request would cause one.
+    private static let refreshInterval = Duration.milliseconds(50)
+    /// The size that a request has beside its commands and scripts, roughly.
+    private static let requestOverheadBytes = 64
+
+    /// The batches for one shard.
     private struct Lanes {
         let updates: Batcher<Request, Response>
         let queries: Batcher<Request, Response>
@@ -35,7 +43,7 @@ final class Dispatcher {
     }
 
     /// False if the node has not heard a majority for longer than a failover takes.
-    var isInContact: Bool { node.timeSinceLeaseExpired < .milliseconds(500) }
+    var isInContact: Bool { node.timeSinceLeaseExpired < Self.contactTimeout }
 
     /// Keeps a call at this node while that is cut off. The outcome of a call that was sent would be unknown.
     private func checkContact() throws(LockstepError) {
@@ -49,20 +57,21 @@ final class Dispatcher {
 
     var hasSeveralShards: Bool { !owners.isEmpty }
 
-    /// Learns which shard has which slots. An outdated layout only costs hops, so a failure is no error.
+    /// Learns which shard has which slots.
     func learnLayout() async {
+        // An outdated layout only costs hops, so a failure is no error.
         guard let layout = try? await runner.layout else { return }
         owners = layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
         activeShards = Set(layout.map(\.shard))
     }
 
-    /// Learns the layout in the background, at most twenty times a second.
+    /// Learns the layout in the background, at most once in ``refreshInterval``.
     func refreshLayout() {
         guard !exchange(&isRefreshing, with: true) else { return }
         Task {
             await learnLayout()
             // The sleep cannot fail, because this task is never cancelled.
-            try? await Task.sleep(for: .milliseconds(50))
+            try? await Task.sleep(for: Self.refreshInterval)
             isRefreshing = false
         }
     }
@@ -97,7 +106,7 @@ final class Dispatcher {
             switch route {
             case .shard(let index):
                 let lanes = if let lanes = lanes[index] { lanes } else { try await openLanes(to: index) }
-                let bytes = request.commands.byteCount + 64 + (request.scripts?.byteCount ?? 0)
+                let bytes = request.commands.byteCount + Self.requestOverheadBytes + (request.scripts?.byteCount ?? 0)
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
                 return try await update { [runner] isAtLimit in

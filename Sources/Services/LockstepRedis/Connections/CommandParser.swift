@@ -3,15 +3,28 @@ import NIOCore
 
 /// Reads commands in the Redis protocol: arrays of strings, or lines of words as a person types them.
 struct CommandParser {
-    /// The most bytes of a command. Each word counts 32 bytes more, for the memory that it takes.
+    /// The most bytes of a command: room for the largest value, with its key and its options.
     static let commandBytesMax = 192 << 20
+    /// The memory that a word takes beside its bytes. It counts towards the limits.
+    fileprivate static let wordOverheadBytes = 32
+    /// The most bytes of a typed line, as in Redis.
     private static let lineBytesMax = 64 << 10
+    /// The most words of a command before the client has given the password, as in Redis.
+    private static let unauthenticatedWordsMax = 10
+    /// The most bytes of a word before the client has given the password, as in Redis.
+    private static let unauthenticatedWordBytesMax = 16384
+    /// The most words for which memory is reserved in advance. A header alone must not be able to claim much memory.
+    private static let reservedWordsMax = 1024
+    /// The most bytes of a header before its line ends. So few digits cannot overflow.
+    private static let headerBytesMax = 18
 
     /// False while the client may send only short commands.
     var isAuthenticated = true
-    /// The words of the command that has partly arrived, and the number of its missing words.
+    /// The words of the command that has partly arrived.
     private var words: [ByteString] = []
+    /// The number of that command's words that have not arrived.
     private var missing = 0
+    /// The memory that ``words`` takes.
     private(set) var partialBytes = 0
 
     /// Takes the next command from `input`; nil if its end has not arrived. After an error the connection must be closed.
@@ -24,10 +37,12 @@ struct CommandParser {
             }
             guard let (count, length) = try Self.header(of: input, named: "multibulk") else { return nil }
             guard count <= Int32.max else { throw Self.error("invalid multibulk length") }
-            guard isAuthenticated || count <= 10 else { throw Self.error("unauthenticated multibulk length") }
+            guard isAuthenticated || count <= Self.unauthenticatedWordsMax else {
+                throw Self.error("unauthenticated multibulk length")
+            }
             input.moveReaderIndex(forwardBy: length)
             missing = max(0, count)
-            words.reserveCapacity(min(missing, 1024))
+            words.reserveCapacity(min(missing, Self.reservedWordsMax))
         }
         while missing > 0 {
             guard let word = try word(from: &input) else { return nil }
@@ -43,13 +58,15 @@ struct CommandParser {
         guard first == UInt8(ascii: "$") else { throw Self.error("expected '$', got '\(Unicode.Scalar(first))'") }
         guard let (count, start) = try Self.header(of: input, named: "bulk") else { return nil }
         guard (0...CommandRunner.argumentBytesMax).contains(count) else { throw Self.error("invalid bulk length") }
-        guard isAuthenticated || count <= 16384 else { throw Self.error("unauthenticated bulk length") }
+        guard isAuthenticated || count <= Self.unauthenticatedWordBytesMax else {
+            throw Self.error("unauthenticated bulk length")
+        }
         guard partialBytes + count <= Self.commandBytesMax else {
             throw Self.error("a command may have at most \(Self.commandBytesMax >> 20) MiB")
         }
         guard input.readableBytes >= start + count + 2 else { return nil }
         defer { input.moveReaderIndex(forwardBy: start + count + 2) }
-        partialBytes += count + 32
+        partialBytes += count + Self.wordOverheadBytes
         return input.withUnsafeReadableBytes {
             ByteString(copying: UnsafeRawBufferPointer(rebasing: $0[start..<start + count]))
         }
@@ -61,14 +78,16 @@ struct CommandParser {
     )? {
         let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
             let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
+            let firstDigit = isNegative ? 2 : 1
             var number = 0
-            var end = isNegative ? 2 : 1
-            while end < min(bytes.count, 18), bytes[end] &- 48 < 10 {
-                number = number * 10 + Int(bytes[end] - 48)
-                end = end + 1
+            var end = firstDigit
+            while end < min(bytes.count, headerBytesMax), case let digit = bytes[end] &- UInt8(ascii: "0"), digit < 10 {
+                number = number * 10 + Int(digit)
+                end += 1
             }
-            let isComplete = end > (isNegative ? 2 : 1) && end < bytes.count && bytes[end] == 13
-            return (isComplete ? isNegative ? -number : number : nil, end)
+            let isComplete = end > firstDigit && end < bytes.count && bytes[end] == UInt8(ascii: "\r")
+            guard isComplete else { return (nil, end) }
+            return (isNegative ? -number : number, end)
         }
         guard end + 2 <= input.readableBytes else { return nil }
         guard let number else { throw error("invalid \(name) length") }
@@ -77,7 +96,7 @@ struct CommandParser {
 
     private static func line(from input: inout ByteBuffer) throws(CommandError) -> [ByteString]? {
         let bytes = input.readableBytesView.prefix(lineBytesMax + 1)
-        guard let end = bytes.firstIndex(of: 10) else {
+        guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
             guard bytes.count <= lineBytesMax else { throw error("too big inline request") }
             return nil
         }
@@ -96,7 +115,7 @@ struct CommandParser {
     /// Takes a word of a line. Between double quotes, a backslash begins `\n`, `\xff` and the like.
     private static func word(from line: inout ArraySlice<UInt8>) throws(CommandError) -> [UInt8] {
         var word = [UInt8]()
-        var quote = nil as UInt8?
+        var quote: UInt8?
         while let byte = line.popFirst() {
             switch (Unicode.Scalar(byte), quote.map(Unicode.Scalar.init)) {
             case (_, nil) where isSpace(byte): return word
@@ -121,7 +140,14 @@ struct CommandParser {
             line.removeFirst(2)
             return byte
         }
-        return zip("abtnr".utf8, [7, 8, 9, 10, 13]).first { $0.0 == first }?.1 ?? first
+        return switch Unicode.Scalar(first) {
+        case "a": 0x07
+        case "b": 0x08
+        case "t": UInt8(ascii: "\t")
+        case "n": UInt8(ascii: "\n")
+        case "r": UInt8(ascii: "\r")
+        default: first
+        }
     }
 
     private static func error(_ reason: String) -> CommandError { CommandError("Protocol error: \(reason)") }
@@ -129,5 +155,5 @@ struct CommandParser {
 
 extension [ByteString] {
     /// The memory that a command takes, as the limits count it.
-    var byteCount: Int { reduce(0) { $0 + $1.count + 32 } }
+    var byteCount: Int { reduce(0) { $0 + $1.count + CommandParser.wordOverheadBytes } }
 }

@@ -16,7 +16,11 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private static let outputBytesMax = 64 << 20
     /// The time from which a wait counts as long. A client that closes its socket right after sending expects its commands to run. A
     /// client that closes it after a long wait has given up, and may have sent its commands again.
-    private static let patience = TimeAmount.milliseconds(200)
+    private static let longWait = TimeAmount.milliseconds(200)
+    /// The time in which a client must read its last replies. Otherwise a dead client would keep its socket and its buffers.
+    private static let finishTimeout = TimeAmount.seconds(60)
+    /// The largest buffer for replies that is kept for the next command. An idle connection must take little memory.
+    private static let keptReplyBytesMax = 1 << 14
 
     let channel: any Channel
     @exclusivity(unchecked) var parser = CommandParser()
@@ -41,7 +45,9 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Commands that were parsed, and have not run.
     @exclusivity(unchecked) private var parsed: Deque<[ByteString]> = []
     @exclusivity(unchecked) private var protocolError: CommandError?
-    private var (isClosed, needsInput) = (false, true)
+    private var isClosed = false
+    /// True while the session waits for input, so that the connection reads even beyond ``inputBytesMax``.
+    private var needsInput = true
     private var lastInput = NIODeadline.now()
     /// True if the client has ended long after its last input.
     private var hasEndedLate = false
@@ -99,12 +105,12 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     ///
     /// - Parameter wasRefused: True if the cluster has refused the command. A node that was paused cannot tell when its client has ended.
     func hasGivenUp(since start: NIODeadline, wasRefused: Bool = false) -> Bool {
-        (wasRefused ? hasEnded : hasEndedLate) && .now() >= start + Self.patience
+        (wasRefused ? hasEnded : hasEndedLate) && .now() >= start + Self.longWait
     }
 
     /// Calls `body` when ``hasGivenUp(since:wasRefused:)`` becomes true, unless ``onEnd`` is changed before the client ends.
     func whenGivingUp(since start: NIODeadline, _ body: @escaping @Sendable () -> Void) {
-        onEnd = { [unowned self] in if hasEndedLate { _ = RedisLoop.schedule(at: start + Self.patience, body) } }
+        onEnd = { [unowned self] in if hasEndedLate { _ = RedisLoop.schedule(at: start + Self.longWait, body) } }
         if hasEnded { onEnd.take()?() }
     }
 
@@ -112,7 +118,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
 
     func flush() {
         if !isMuted { send(reply.bytes) }
-        reply.bytes.removeAll(keepingCapacity: reply.bytes.capacity <= 1 << 14)
+        reply.bytes.removeAll(keepingCapacity: reply.bytes.capacity <= Self.keptReplyBytesMax)
         account()
     }
 
@@ -134,11 +140,11 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         if wasWaiting { progress.send() }
     }
 
-    /// Sends the last replies, and closes the socket. A client that does not read them has a minute.
+    /// Sends the last replies, and closes the socket when the client has read them, or after ``finishTimeout``.
     func finish() async {
         flush()
         noteEnd()
-        let alarm = RedisLoop.schedule(at: .now() + .seconds(60)) { self.close() }
+        let alarm = RedisLoop.schedule(at: .now() + Self.finishTimeout) { self.close() }
         while unsentBytes > 0, !isClosed { await progress.wait() }
         if isStopping { await linger() }
         alarm.cancel()
@@ -166,13 +172,15 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         noteEnd()
     }
 
+    /// Tells the server how the memory of this connection has changed.
     private func account() {
         let bytes = isClosed ? 0 : input.readableBytes + parser.partialBytes + heldBytes + unsentBytes
         if bytes != bufferedBytes { noteBuffered(bytes - exchange(&bufferedBytes, with: bytes)) }
     }
 
     private func noteEnd() {
-        hasEndedLate = isClosed || hasEndedLate || !hasEnded && .now() >= lastInput + Self.patience
+        let endsAfterLongWait = !hasEnded && .now() >= lastInput + Self.longWait
+        if isClosed || endsAfterLongWait { hasEndedLate = true }
         hasEnded = true
         onEnd.take()?()
         progress.send()

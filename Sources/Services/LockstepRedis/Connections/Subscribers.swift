@@ -30,6 +30,9 @@ final class Subscribers {
         }
     }
 
+    /// The size at which a subscriber's messages are sent without waiting for ``flush()``.
+    private static let unflushedBytesMax = 1 << 16
+
     private var subscribers: [Topic: [ObjectIdentifier: Subscriber]] = [:]
     private var patterns: [ByteString: Glob] = [:]
     /// The subscribers that have got messages since the last ``flush()``.
@@ -67,7 +70,7 @@ final class Subscribers {
             subscriber.messages.push(words.count)
             for word in words { subscriber.messages.string(word) }
             // At once, so that the limits of the buffers apply before the next subscriber gets its copy.
-            if subscriber.messages.bytes.count > 1 << 16 { subscriber.flush() }
+            if subscriber.messages.bytes.count > Self.unflushedBytesMax { subscriber.flush() }
         }
     }
 

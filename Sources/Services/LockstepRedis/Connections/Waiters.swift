@@ -8,6 +8,12 @@ import LockstepStore
 final class Waiters {
     @RedisLoop
     final class Waiter {
+        /// The ways in which `CLIENT UNBLOCK` ends a wait.
+        enum Interruption {
+            case timeout
+            case error
+        }
+
         let keys: Set<Key>
         let kind: ValueKind
         let signal = Signal()
@@ -17,8 +23,8 @@ final class Waiters {
         fileprivate var wasWoken = false
         /// True once the command has found nothing.
         var isBlocked = false
-        /// The reply that `CLIENT UNBLOCK` has chosen: a timeout, or this error.
-        var interruption: CommandError??
+        /// The reply that `CLIENT UNBLOCK` has chosen; nil if the wait was not interrupted.
+        var interruption: Interruption?
 
         fileprivate init(_ keys: Set<Key>, _ kind: ValueKind) {
             self.keys = keys
@@ -56,9 +62,13 @@ final class Waiters {
     /// Wakes as many waiters as a key has elements. The readers of a stream all wake at any change, because they take nothing away.
     func wake(for key: Key, holding kind: ValueKind?, count: Int) {
         var left = count
-        for waiter in queues[key] ?? [] where waiter.kind == .stream || waiter.kind == kind && left > 0 {
-            waiter.wake()
-            if waiter.kind != .stream { left -= 1 }
+        for waiter in queues[key, default: []] {
+            if waiter.kind == .stream {
+                waiter.wake()
+            } else if waiter.kind == kind, left > 0 {
+                waiter.wake()
+                left -= 1
+            }
         }
     }
 

@@ -143,7 +143,8 @@ extension Session {
                 "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
             )
         }
-        guard server.configuration.accepts(password: password), user ?? "default" == "default" else {
+        let isDefaultUser = user == nil || user == "default"
+        guard server.configuration.accepts(password: password), isDefaultUser else {
             throw CommandError(code: "WRONGPASS", "invalid username-password pair or user is disabled.")
         }
         isAuthenticated = true

@@ -26,7 +26,7 @@ extension Session {
             let milliseconds = try arguments.integer(
                 atLeast: 0, or: CommandError("timeout is not an integer or out of range"))
             let holdsReads = try arguments.isEmpty || arguments.choice("ALL", "WRITE")
-            server.pause = (.now() + .milliseconds(Int64(min(milliseconds, 1 << 40))), holdsReads)
+            server.pause = (.now() + TimeAmount(clampingMilliseconds: milliseconds), holdsReads)
             reply.ok()
         case "UNPAUSE":
             server.pause = nil
@@ -102,7 +102,9 @@ extension Session {
             case "ADDR": chosen.removeAll { Self.text(of: $0.connection.channel.remoteAddress) != value.description }
             case "LADDR": chosen.removeAll { Self.text(of: $0.connection.channel.localAddress) != value.description }
             case "USER": if value != "default" { throw CommandError("No such user '\(value.excerpt)'") }
-            case "MAXAGE": chosen.removeAll { $0.age < value.integer ?? .max }
+            case "MAXAGE":
+                let leastAge = value.integer ?? .max
+                chosen.removeAll { $0.age < leastAge }
             case "SKIPME": skipsSelf = value.uppercased == "YES"
             case "TYPE":
                 guard ["NORMAL", "PUBSUB", "MASTER", "PRIMARY", "SLAVE", "REPLICA"].contains(value.uppercased) else {
@@ -129,8 +131,7 @@ extension Session {
         let id = try arguments.integer()
         let isError = try !arguments.isEmpty && arguments.choice("ERROR", "TIMEOUT")
         guard let waiter = server.sessions[id]?.waiter, waiter.isBlocked else { return reply.flag(false) }
-        waiter.interruption = .some(
-            isError ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil)
+        waiter.interruption = isError ? .error : .timeout
         waiter.signal.send()
         reply.flag(true)
     }

@@ -1,6 +1,9 @@
 import LockstepStore
 
 extension Session {
+    /// The size after which a call gets no further `PUBLISH` command, so that other clients get their turn.
+    private static let publishedBytesMax = 1 << 17
+
     /// Publishes a message, together with those of the `PUBLISH` commands that have arrived after it.
     func publish(_ command: Command, _ words: [ByteString]) async {
         var commands = [words]
@@ -8,7 +11,7 @@ extension Session {
         while !connection.isMuted, let next = connection.availableCommand() {
             bytes += next.byteCount
             // A malformed command is put back, and gets its error in its turn.
-            guard bytes < 1 << 17, (try? table.command(of: next)) === command else {
+            guard bytes < Self.publishedBytesMax, (try? table.command(of: next)) === command else {
                 connection.putBack(CollectionOfOne(next))
                 break
             }

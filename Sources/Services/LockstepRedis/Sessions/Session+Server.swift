@@ -57,7 +57,8 @@ extension Session {
         case "Memory":
             var usage = rusage()
             getrusage(RUSAGE_SELF.rawValue, &usage)
-            let ((used, limit), peak) = (await server.node.memory, 1024 * usage.ru_maxrss)
+            let (used, limit) = await server.node.memory
+            let peak = 1024 * usage.ru_maxrss
             return [
                 "used_memory": used, "used_memory_human": "\(used >> 20)M", "used_memory_rss": used,
                 "used_memory_peak": max(used, peak),
@@ -96,6 +97,7 @@ extension Session {
     private func databaseLines() async -> [String] {
         var request = Request([["info"]])
         var shards = [[Int]]()
+        // Monitoring needs `INFO` most during an outage. So after an error or this deadline, the reply only lacks these lines.
         let deadline = ContinuousClock.now + .seconds(2)
         request.slot = 0
         while let slot = request.slot {

@@ -6,8 +6,10 @@ import NIOCore
 // The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
 // in different shards.
 extension Session {
-    /// The most commands and bytes of a pipeline that travel as one request.
-    private static let (pipelineCommands, pipelineBytes) = (512, 128 << 10)
+    /// The most commands of a pipeline that travel as one request, so that other clients get their turn.
+    private static let pipelineCommands = 512
+    /// The size after which a request gets no further command of a pipeline.
+    private static let pipelineBytes = 128 << 10
 
     func request(_ commands: [[ByteString]]) -> Request {
         Request(commands, database: database, usesRESP3: reply.usesRESP3)
@@ -214,17 +216,20 @@ extension Session {
             }
             request.commands = CommandList([arguments])
             request.hasBlocked = true
-            let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
+            let end = timeout.map { start + TimeAmount(clampingMilliseconds: $0) } ?? .distantFuture
             if asUpdate {
                 waiter.isBlocked = true
                 await wait(
                     for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
                 if connection.hasEnded { throw CancellationError() }
-                if case let error?? = waiter.interruption { throw error }
+                if waiter.interruption == .error {
+                    throw CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK")
+                }
             }
             // `XREAD` begins and ends with a query, so that a client that polls with `$` misses as few entries as possible.
             let isLate = NIODeadline.now() >= end
-            if waiter.interruption != nil || isLate && (writes || !asUpdate) { return reply.nullArray() }
+            let hasTimedOut = isLate && (writes || !asUpdate)
+            if waiter.interruption != nil || hasTimedOut { return reply.nullArray() }
             asUpdate = !isLate
         }
     }

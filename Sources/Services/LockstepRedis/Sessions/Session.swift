@@ -63,7 +63,7 @@ final class Session {
             let isSkipped = exchange(&skipsNextReply, with: false)
             if isSkipped { mute(true) }
             lastActive = .now()
-            server.commandCount = server.commandCount + 1
+            server.commandCount += 1
             isRunningCommand = true
             await answering { try await handle(words) }
             isRunningCommand = false

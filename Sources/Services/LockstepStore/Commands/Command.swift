@@ -33,8 +33,10 @@ package final class Command: Sendable {
         case counted(index: Int, hasDestination: Bool = false)
         case found(@Sendable ([ByteString]) -> [ByteString])
 
-        static let (first, second) = (Keys.range(first: 1, last: 1), Keys.range(first: 2, last: 2))
-        static let (firstTwo, all) = (Keys.range(first: 1, last: 2), Keys.range(first: 1, last: -1))
+        static let first = Keys.range(first: 1, last: 1)
+        static let second = Keys.range(first: 2, last: 2)
+        static let firstTwo = Keys.range(first: 1, last: 2)
+        static let all = Keys.range(first: 1, last: -1)
     }
 
     /// The name in lower case.
@@ -119,6 +121,9 @@ package final class Command: Sendable {
 
 /// Finds commands by their names, in any case.
 package struct CommandTable: Sendable {
+    /// A length that no command's name reaches. A longer word is refused without being copied or hashed.
+    private static let nameBytesMax = 32
+
     private let commands: [ByteString: Command]
     /// The last result. Most clients repeat their commands, and a comparison is cheaper than a hash.
     private var last: (name: ByteString, command: Command?) = ("", nil)
@@ -130,6 +135,7 @@ package struct CommandTable: Sendable {
     /// Returns the command of some words, which must not be empty, and checks their number.
     package mutating func command(of arguments: [ByteString]) throws(CommandError) -> Command {
         guard let command = command(named: arguments[0]) else {
+            // As in Valkey, the error quotes at most 128 characters of the arguments.
             let start = arguments.dropFirst().prefix(8).map { "'\($0.excerpt)' " }.joined().prefix(128)
             throw CommandError("unknown command '\(arguments[0].excerpt)', with args beginning with: \(start)")
         }
@@ -138,7 +144,7 @@ package struct CommandTable: Sendable {
     }
 
     package mutating func command(named name: ByteString) -> Command? {
-        guard name.count <= 32 else { return nil }
+        guard name.count <= Self.nameBytesMax else { return nil }
         if name != last.name { last = (name, commands[name.uppercased]) }
         return last.command
     }

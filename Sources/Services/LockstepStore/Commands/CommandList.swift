@@ -54,9 +54,12 @@ package struct CommandList: Sendable, Sequence {
         private static func number(in bytes: UnsafeRawBufferPointer, at offset: inout Int) -> Int? {
             var number = 0
             var shift = 0
-            while offset < bytes.count, shift < 35 {
+            // Five groups of seven bits hold the length of any command.
+            while offset < bytes.count, shift < 5 * 7 {
                 let byte = bytes[offset]
-                (number, shift, offset) = (number | Int(byte & 127) << shift, shift + 7, offset + 1)
+                number |= Int(byte & 127) << shift
+                shift += 7
+                offset += 1
                 if byte < 128 { return number <= bytes.count - offset ? number : nil }
             }
             return nil

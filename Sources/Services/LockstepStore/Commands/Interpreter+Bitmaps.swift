@@ -66,8 +66,9 @@ extension Interpreter {
         guard let number = (factor == nil ? text : text.part(1..<text.count)).integer, number >= 0 else {
             throw CommandError(message)
         }
-        guard number < StringValue.bytesMax * 8 / (factor ?? 1) else { throw .limit(message) }
-        return number * (factor ?? 1)
+        let unitBits = factor ?? 1
+        guard number < StringValue.bytesMax * 8 / unitBits else { throw .limit(message) }
+        return number * unitBits
     }
 
     fileprivate func getBit() throws {

@@ -54,7 +54,7 @@ extension Interpreter {
         let name = try arguments.next()
         let operand = arguments.isEmpty ? "" : try arguments.next()
         var createsStream = false
-        var readCount = nil as Int?
+        var readCount: Int?
         while let option = arguments.option() {
             if option == "MKSTREAM", action == "CREATE" {
                 createsStream = true
@@ -194,7 +194,8 @@ extension Interpreter {
         var chosen: [(key: StreamID, value: ConsumerGroup.Pending)] = []
         for entry in try group().pending.range(start, through: end) {
             guard chosen.count < count else { break }
-            if consumer ?? entry.value.consumer == entry.value.consumer, idleTime(entry.value) >= idle {
+            let hasWantedConsumer = consumer == nil || consumer == entry.value.consumer
+            if hasWantedConsumer, idleTime(entry.value) >= idle {
                 chosen.append(entry)
             }
         }
@@ -269,7 +270,8 @@ extension Interpreter {
                     return false
                 }
                 let former = group.pending[id]
-                guard former.map({ idleTime($0) >= leastIdle }) ?? forces else { return false }
+                let isClaimable = if let former { idleTime(former) >= leastIdle } else { forces }
+                guard isClaimable else { return false }
                 let count = deliveries >= 0 ? deliveries : (former?.deliveries ?? 1) + (justIDs ? 0 : 1)
                 group.assign(id, .init(consumer: consumer, time: time, deliveries: count), at: keys.now)
                 return true
@@ -349,7 +351,16 @@ extension Interpreter {
             let isFull = arguments.accept("FULL")
             let count = isFull && arguments.count == 2 && arguments.accept("COUNT") ? try arguments.integer() : 10
             guard arguments.isEmpty else { throw badSubcommand }
-            describe(stream, listing: isFull ? count == 0 ? 1 << 40 : count < 0 ? 10 : min(count, 1 << 40) : nil)
+            // As in Redis, `COUNT 0` lists everything, and a negative count stands for the default. No stream is as long as
+            // `everything`, which is far from overflowing.
+            let everything = 1 << 40
+            let listed =
+                switch count {
+                case 0: everything
+                case ..<0: 10
+                default: min(count, everything)
+                }
+            describe(stream, listing: isFull ? listed : nil)
         }
     }
 

@@ -156,7 +156,7 @@ extension Interpreter {
 
     /// Sets the deadline of a field that exists. A deadline that has passed removes the field.
     private func expire(_ field: ByteString, of hash: inout HashValue, at deadline: Int?) {
-        if deadline ?? .max <= keys.now { hash.remove(field) } else { hash.setDeadline(deadline, of: field) }
+        if let deadline, deadline <= keys.now { hash.remove(field) } else { hash.setDeadline(deadline, of: field) }
     }
 
     fileprivate func expireFields(_ form: DeadlineForm) throws {
@@ -226,9 +226,10 @@ extension Interpreter {
 
     fileprivate func setExpiringFields() throws {
         let key = try arguments.next()
-        var deadline = nil as Int?
+        var deadline: Int?
         var keepsDeadlines = false
-        var (keyMustExist, fieldsMustExist): (Bool?, Bool?)
+        var keyMustExist: Bool?
+        var fieldsMustExist: Bool?
         while !arguments.isEmpty, arguments.all[arguments.index].uppercased != "FIELDS" {
             if deadline == nil, !keepsDeadlines, let stated = try fieldDeadline() {
                 deadline = stated

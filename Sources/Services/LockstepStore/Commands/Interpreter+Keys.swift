@@ -163,14 +163,16 @@ extension Interpreter {
         if arguments.accept("SAMPLES") { _ = try arguments.integer(atLeast: 0, or: .syntax) }
         try arguments.finish()
         guard let value = try keys.entry(key)?.value else { return reply.null() }
+        // The estimate comes from the first elements, each with the memory that it takes beside its bytes.
+        let sampled = 16
         let sample: [Int] =
             switch value {
             case .string, .pages: [1]
-            case .list(let list): list.prefix(16).map { 40 + $0.count }
-            case .set(let set): set.numbers.prefix(16).map { 64 + $0.key.count }
-            case .hash(let hash): hash.fields.prefix(16).map { 88 + $0.key.count + $0.value.value.count }
-            case .sortedSet(let set): set.scores.prefix(16).map { 112 + $0.key.count }
-            case .stream(let stream): stream.entries.prefix(16).map { $0.value.reduce(80) { $0 + 24 + $1.count } }
+            case .list(let list): list.prefix(sampled).map { 40 + $0.count }
+            case .set(let set): set.numbers.prefix(sampled).map { 64 + $0.key.count }
+            case .hash(let hash): hash.fields.prefix(sampled).map { 88 + $0.key.count + $0.value.value.count }
+            case .sortedSet(let set): set.scores.prefix(sampled).map { 112 + $0.key.count }
+            case .stream(let stream): stream.entries.prefix(sampled).map { $0.value.reduce(80) { $0 + 24 + $1.count } }
             }
         reply.integer(96 + key.count + sample.reduce(0, +) * value.count / max(1, sample.count))
     }
@@ -213,7 +215,8 @@ extension Interpreter {
         var found: [ByteString] = []
         let next = keys.scan(from: KeyPosition(rawValue: options.start), local, while: { $0 < options.count }) {
             name, entry in
-            if options.matches(name), options.kind ?? entry.value.kind == entry.value.kind { found.append(name) }
+            let hasWantedKind = options.kind == nil || options.kind == entry.value.kind
+            if options.matches(name), hasWantedKind { found.append(name) }
         }
         reply.array(2)
         reply.string(ScanCursor.text(of: next?.rawValue))
@@ -225,9 +228,11 @@ extension Interpreter {
         _ map: ReplicatedMap<ByteString, Element>, _ options: ScanOptions, small: () -> [ByteString],
         value: ((Element) -> ByteString)? = nil
     ) {
-        var names = map.count <= 128 ? small() : []
-        var next = nil as UInt64?
-        if map.count > 128 {
+        // Like Redis with its compact encodings, the first call returns a small container whole.
+        let isSmall = map.count <= 128
+        var names = isSmall ? small() : []
+        var next: UInt64?
+        if !isSmall {
             next = ScanCursor.walk(map.ranks(ofDigests: options.start ... .max), while: { $0 < options.count }) {
                 map.entry(at: $0).digest
             } visit: {
@@ -271,8 +276,11 @@ extension Interpreter {
         let numbers = (0..<Key.databaseCount).flatMap { database in
             keys.inDatabase(database) {
                 let entries = keys.entries[keys.indices(in: slots)]
-                let sample = entries.prefix(256).map(\.value.deadline)
-                let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, 1 << 36) }
+                // The first keys stand for all keys. A time to live counts up to two years, so that the sums cannot overflow.
+                let sampled = 256
+                let lifeMax = 1 << 36
+                let sample = entries.prefix(sampled).map(\.value.deadline)
+                let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, lifeMax) }
                 let estimate = { (sum: Int) in
                     Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count)))
                 }

@@ -149,7 +149,7 @@ extension Interpreter {
         let key = try arguments.next()
         let element = try arguments.next()
         var rank = 1
-        var count = nil as Int?
+        var count: Int?
         var length = 0
         while let option = arguments.option() {
             switch option {

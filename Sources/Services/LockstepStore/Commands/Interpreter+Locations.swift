@@ -41,7 +41,9 @@ extension Arguments {
 private struct LocationSearch {
     let source: ByteString
     var destination: ByteString?
-    var (center, centerMember): (Location?, ByteString?)
+    var center: Location?
+    /// The member whose location is the center, if the command names a member in place of coordinates.
+    var centerMember: ByteString?
     /// The meters from the center to the edges of the area. Both are the radius unless the area is a box.
     var reach: (north: Double, east: Double, isBox: Bool)?
     var unit = 1.0
@@ -95,7 +97,7 @@ private struct LocationSearch {
     }
 
     private func check(_ name: String) throws(CommandError) {
-        guard count ?? 1 > 0 else { throw CommandError("COUNT must be > 0") }
+        if let count, count <= 0 { throw CommandError("COUNT must be > 0") }
         guard destination == nil || details.isEmpty else {
             let subject = name == "geosearchstore" ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"
             throw CommandError("\(subject) is not compatible with WITHDIST, WITHHASH and WITHCOORD options")

@@ -1,6 +1,10 @@
 /// The options of `SORT`.
 struct SortOptions {
-    var (weights, destination): (ByteString?, ByteString?)
+    /// The pattern of `BY`.
+    var weights: ByteString?
+    /// The key of `STORE`.
+    var destination: ByteString?
+    /// The patterns of `GET`.
     var projections: [ByteString] = []
     var offset = 0
     var count = -1
@@ -14,7 +18,8 @@ struct SortOptions {
             case "ASC", "DESC": isDescending = option == "DESC"
             case "ALPHA": isAlphabetical = true
             case "LIMIT" where arguments.count >= 2:
-                (offset, count) = (try arguments.integer(), try arguments.integer())
+                offset = try arguments.integer()
+                count = try arguments.integer()
             case "BY": weights = try arguments.next()
             case "GET": projections.append(try arguments.next())
             case "STORE" where mayStore: destination = try arguments.next()
@@ -50,7 +55,9 @@ extension Interpreter {
         if options.isDescending { elements.reverse() }
         let chosen = elements.dropFirst(max(0, options.offset)).prefix(options.count < 0 ? .max : options.count)
         let projections = options.projections.isEmpty ? ["#"] : options.projections
-        guard chosen.count * projections.count <= max(chosen.count, 10_000_000) else {
+        // Each `GET` multiplies the lookups, and the shard runs nothing else meanwhile.
+        let lookupsMax = max(chosen.count, 10_000_000)
+        guard chosen.count * projections.count <= lookupsMax else {
             throw CommandError.replyTooLongToRun
         }
         let results = try lookUp(projections, for: chosen)

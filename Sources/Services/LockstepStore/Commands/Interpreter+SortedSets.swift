@@ -129,7 +129,9 @@ extension Interpreter {
     func addScores(increments: Bool) throws {
         let key = try arguments.next()
         var options: [ByteString] = increments ? ["INCR"] : []
-        while !increments, arguments.count > 0, arguments.all[arguments.index].first ?? 0 > UInt8(ascii: "9"),
+        // A word that begins with a digit or a sign is a score, and is not compared with the options.
+        while !increments, arguments.count > 0, let first = arguments.all[arguments.index].first,
+            first > UInt8(ascii: "9"),
             let option = ["NX", "XX", "GT", "LT", "CH", "INCR"].first(where: { arguments.accept($0) })
         {
             if !options.contains(option) { options.append(option) }
@@ -153,7 +155,7 @@ extension Interpreter {
         try keys.change(key, SortedSet.self) { set in
             var added = 0
             var changed = 0
-            var result = nil as Double?
+            var result: Double?
             for (stated, member) in elements {
                 let former = set[member]
                 guard former == nil ? adds : updates else { continue }
@@ -241,14 +243,15 @@ extension Interpreter {
             switch option {
             case "WITHSCORES" where !stores: withScores = true
             case "LIMIT" where arguments.count >= 2:
-                (offset, count) = (try arguments.integer(), try arguments.integer())
+                offset = try arguments.integer()
+                count = try arguments.integer()
             case "REV" where isReversed == nil: isReversed = true
             case "BYSCORE" where measure == nil: measure = .score
             case "BYLEX" where measure == nil: measure = .member
             default: throw CommandError.syntax
             }
         }
-        let isByRank = measure ?? .rank == .rank
+        let isByRank = measure == nil || measure == .rank
         guard !isByRank || count == -1 else {
             throw CommandError("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
         }

@@ -47,7 +47,15 @@ private struct Trimming {
     /// An approximate trim removes multiples of this number of entries, as Redis does with its default nodes.
     private static let block = 100
 
-    private var (length, firstID, limit): (Int?, StreamID?, Int?)
+    /// The most entries that an approximate trim removes without `LIMIT`, as in Redis.
+    private static let defaultLimit = 100 * block
+
+    /// The argument of `MAXLEN`.
+    private var length: Int?
+    /// The argument of `MINID`.
+    private var firstID: StreamID?
+    /// The argument of `LIMIT`, where 0 means no limit.
+    private var limit: Int?
     private var isApproximate = false
 
     var isStated: Bool { length != nil || firstID != nil }
@@ -57,7 +65,7 @@ private struct Trimming {
         guard arguments.count > 1 else { return false }
         if arguments.accept("LIMIT") {
             limit = try arguments.integer()
-            guard limit ?? 0 >= 0 else { throw CommandError("The LIMIT argument must be >= 0.") }
+            if let limit, limit < 0 { throw CommandError("The LIMIT argument must be >= 0.") }
             return true
         }
         let isByLength = arguments.accept("MAXLEN")
@@ -67,12 +75,12 @@ private struct Trimming {
         }
         isApproximate = arguments.count > 1 && !arguments.accept("=") && arguments.accept("~")
         if isByLength { length = try arguments.integer() } else { firstID = try StreamID(arguments.next()) }
-        guard length ?? 0 >= 0 else { throw CommandError("The MAXLEN argument must be >= 0.") }
+        if let length, length < 0 { throw CommandError("The MAXLEN argument must be >= 0.") }
         return true
     }
 
     func check() throws(CommandError) {
-        if limit ?? 0 > 0, !isStated {
+        if let limit, limit > 0, !isStated {
             throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
         }
         if limit != nil, !isApproximate {
@@ -85,7 +93,7 @@ private struct Trimming {
     func apply(to stream: inout Stream) -> Int {
         var count = length.map { max(0, stream.entries.count - $0) } ?? firstID.map(stream.entries.rank(of:)) ?? 0
         if isApproximate {
-            count = min(count, limit == 0 ? .max : limit ?? Self.block * Self.block)
+            if limit != 0 { count = min(count, limit ?? Self.defaultLimit) }
             if count < stream.entries.count { count -= count % Self.block }
         }
         for _ in 0..<count { stream.entries.removeValue(forKey: stream.firstID) }
@@ -207,7 +215,7 @@ extension Interpreter {
             guard id >= next else {
                 throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
             }
-            stream.addedCount = stream.addedCount + 1
+            stream.addedCount += 1
             stream.entries[id] = fields
             stream.lastID = id
             if let (producer, token) = identity {
@@ -248,15 +256,16 @@ extension Interpreter {
     fileprivate func setLastID() throws {
         let key = try arguments.next()
         let id = try StreamID(arguments.next())
-        var (addedCount, deletedID): (Int?, StreamID?)
+        var addedCount: Int?
+        var deletedID: StreamID?
         while !arguments.isEmpty {
             if try arguments.choice("ENTRIESADDED", "MAXDELETEDID") {
                 addedCount = min(try arguments.integer(), Self.statedCountMax)
             } else {
                 deletedID = try StreamID(arguments.next())
             }
-            guard addedCount ?? 0 >= 0 else { throw CommandError("entries_added must be positive") }
-            guard deletedID ?? .min <= id else {
+            if let addedCount, addedCount < 0 { throw CommandError("entries_added must be positive") }
+            if let deletedID, deletedID > id {
                 throw CommandError("The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
             }
         }
@@ -265,10 +274,10 @@ extension Interpreter {
             guard id >= stream.greatestDeletedID else {
                 throw CommandError("The ID specified in XSETID is smaller than current max_deleted_entry_id")
             }
-            guard id >= stream.entries.last?.key ?? .min else {
+            if let topID = stream.entries.last?.key, id < topID {
                 throw CommandError("The ID specified in XSETID is smaller than the target stream top item")
             }
-            guard addedCount ?? .max >= stream.entries.count else {
+            if let addedCount, addedCount < stream.entries.count {
                 throw CommandError("The entries_added specified in XSETID is smaller than the target stream length")
             }
             stream.addedCount = addedCount ?? stream.addedCount

@@ -69,14 +69,16 @@ extension Interpreter {
     fileprivate func set() throws {
         let key = try arguments.next()
         let value = try arguments.next()
-        var (condition, expected): (ByteString?, ByteString?)
-        var expiry = nil as (form: DeadlineForm, time: ByteString)?
+        var condition: ByteString?
+        var expected: ByteString?
+        var expiry: (form: DeadlineForm, time: ByteString)?
         var returnsFormer = false
         var keepsDeadline = false
         while let option = arguments.option() {
-            if let form = DeadlineForm(option: option), expiry?.form ?? form == form, !keepsDeadline {
+            // An option may be repeated, but not combined with another option of its kind.
+            if let form = DeadlineForm(option: option), expiry == nil || expiry?.form == form, !keepsDeadline {
                 expiry = (form, try arguments.next())
-            } else if ["NX", "XX", "IFEQ", "IFNE"].contains(option), condition ?? option == option {
+            } else if ["NX", "XX", "IFEQ", "IFNE"].contains(option), condition == nil || condition == option {
                 expected = option.count > 2 ? try arguments.next() : nil
                 condition = option
             } else if option == "KEEPTTL", expiry == nil {
@@ -145,7 +147,8 @@ extension Interpreter {
         try arguments.finish()
         let deadline = try form.flatMap { form in try time.map { try self.deadline($0, form) } }
         guard let string = try keys.string(key) else { return reply.null() }
-        if option != nil, try keys.entry(key)?.deadline != deadline ?? 0 {
+        let storedDeadline = deadline ?? Entry.noDeadline
+        if option != nil, try keys.entry(key)?.deadline != storedDeadline {
             try keys.set(key, to: string.value, deadline: deadline)
         }
         reply.string(keys.bytes(of: string))
@@ -309,8 +312,8 @@ extension Interpreter {
             let rowEnd = row
             let columnEnd = column
             while row > 0, column > 0, one[row - 1] == other[column - 1] {
-                row = row - 1
-                column = column - 1
+                row -= 1
+                column -= 1
             }
             if row < rowEnd {
                 runs.append((row..<rowEnd, column..<columnEnd))

@@ -16,6 +16,8 @@ final class Interpreter {
     private static let usualWork = 4 << 20
     /// The work, of about a minute, at which a command is refused. Only a single command or a transaction can get that far.
     private static let workMax = 1 << 32
+    /// The most elements that a command with a negative count may repeat. Each takes memory before the reply's limit applies.
+    private static let repeatedElementsMax = 10_000_000
     private static let table = CommandTable(Command.all)
 
     let keys = Keyspace()
@@ -50,7 +52,8 @@ final class Interpreter {
         }
         keys.work = 0
         return requests.map { request in
-            keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database) ? run(request) : Response()
+            let mayRun = keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database)
+            return mayRun ? run(request) : Response()
         }
     }
 
@@ -125,12 +128,11 @@ final class Interpreter {
 
     /// Stops before a command whose keys or script this shard does not have.
     private func checkPresence(for words: [ByteString]) throws(Response.Stop) {
-        guard !local.containsAll || local.shardIndex != 0, let command = command(of: words) else { return }
+        let hasEverything = local.containsAll && local.shardIndex == 0
+        guard !hasEverything, let command = command(of: words) else { return }
         guard command.positions(in: words).allSatisfy(local.contains) else { throw .elsewhere }
-        if request.watched == nil, command.flags.contains(.allKeys), !local.containsAll,
-            request.slot.map(slots(from:))?.isEmpty ?? true
-        {
-            throw .elsewhere
+        if request.watched == nil, command.flags.contains(.allKeys), !local.containsAll {
+            guard let slot = request.slot, !slots(from: slot).isEmpty else { throw .elsewhere }
         }
         if local.shardIndex != 0, request.scripts == nil, command.name.hasPrefix("evalsha"), script(words[1]) == nil {
             let named = request.commands.filter { self.command(of: $0)?.name.hasPrefix("evalsha") == true }
@@ -209,7 +211,7 @@ final class Interpreter {
 
     /// Returns random ranks below `size`: `count` different ranks, or `-count` ranks that may repeat.
     func randomRanks(_ count: Int, below size: Int) throws(CommandError) -> [Int] {
-        guard count >= -10_000_000 else { throw .limit("value is out of range") }
+        guard count >= -Self.repeatedElementsMax else { throw .limit("value is out of range") }
         guard size > 0, count < size else { return Array(0..<size) }
         guard count >= 0 else { return (0 ..< -count).map { _ in randomNumber(below: size) } }
         // Floyd's algorithm.
@@ -236,9 +238,10 @@ final class Interpreter {
     /// A query cannot mark the keys, so the node repeats the command as an update before it waits.
     func block(on names: some Sequence<ByteString>, for timeout: Int?, as words: [ByteString]? = nil) throws {
         guard !isNested else { return reply.nullArray() }
-        guard !(timeout ?? 0).addingReportingOverflow(keys.now).overflow else {
+        if let timeout, timeout.addingReportingOverflow(keys.now).overflow {
             throw CommandError("timeout is out of range")
         }
+        // The mark outlasts two late renewals.
         for key in names where !keys.isQuery { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
         throw Response.Stop.blocked(arguments: words ?? arguments.all, timeout: timeout)
     }

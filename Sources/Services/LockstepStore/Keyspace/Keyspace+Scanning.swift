@@ -18,12 +18,12 @@ extension Keyspace {
             let (name, entry) = entries[ReplicatedIndex(rank: rank)]
             if isLive(entry) { try visit(name, entry) }
         }
-        return next.map(KeyPosition.init(rawValue:))
-            ?? (slots.upperBound < KeyPosition.slotCount ? KeyPosition(firstIn: slots.upperBound) : nil)
+        if let next { return KeyPosition(rawValue: next) }
+        return slots.upperBound < KeyPosition.slotCount ? KeyPosition(firstIn: slots.upperBound) : nil
     }
 
     /// Returns false for an entry whose deadline has passed, and that no update has removed yet.
-    func isLive(_ entry: Entry) -> Bool { entry.deadline == 0 || entry.deadline > now }
+    func isLive(_ entry: Entry) -> Bool { entry.deadline == Entry.noDeadline || entry.deadline > now }
 }
 
 /// The cursors of `SCAN` and its relatives. A cursor is a place in the order of hashes, so it stays valid on every node, and whatever

@@ -25,6 +25,11 @@ final class Keyspace {
     /// The error of a query that would have to change the state. The caller repeats the query as an update.
     struct NeedsUpdate: Error, Codable {}
 
+    /// The ``work`` of passing a change to a subscription, without the bytes of its value.
+    private static let workPerSubscribedChange = 500
+    /// The number of entries above which a map is freed on another thread. Freeing a million entries takes a tenth of a second.
+    private static let freedInPlaceMax = 4096
+
     @exclusivity(unchecked) var state = State()
     @exclusivity(unchecked) var consequences = Consequences()
     @exclusivity(unchecked) var settings = Settings()
@@ -58,7 +63,7 @@ final class Keyspace {
         guard let entry = state.databases[database][key] else { return nil }
         guard let due = entry.due, due <= now else { return entry }
         guard !isQuery else { throw NeedsUpdate() }
-        if entry.deadline != 0, entry.deadline <= now {
+        if !isLive(entry) {
             store(nil, for: key, as: .expired)
         } else {
             let now = now
@@ -89,13 +94,13 @@ final class Keyspace {
     /// Replaces the value of a key. A deadline that has passed removes the key instead.
     func set(_ key: ByteString, to value: Value, deadline: Int? = nil) throws {
         if isObserved { _ = try entry(key) }
-        let isDue = deadline ?? .max <= now
-        store(isDue ? nil : Entry(value: value, version: 0, deadline: deadline ?? 0), for: key)
+        if let deadline, deadline <= now { return store(nil, for: key) }
+        store(Entry(value: value, version: 0, deadline: deadline ?? Entry.noDeadline), for: key)
     }
 
     /// Replaces the value of a key, and keeps its deadline.
     func update(_ key: ByteString, to value: Value) throws {
-        store(Entry(value: value, version: 0, deadline: try entry(key)?.deadline ?? 0), for: key)
+        store(Entry(value: value, version: 0, deadline: try entry(key)?.deadline ?? Entry.noDeadline), for: key)
     }
 
     /// Replaces the value of a key by a container, or removes the key if the container is empty.
@@ -136,11 +141,13 @@ final class Keyspace {
             var contents = entry.take().flatMap { Contents($0.value) } ?? Contents()
             let digest = contents.digest
             defer {
-                if contents.digest != digest || former != nil && contents.isEmpty {
+                let isRemoved = former != nil && contents.isEmpty
+                if contents.digest != digest || isRemoved {
                     version = nextVersion(after: former)
                 }
                 if !contents.isEmpty, let version = version ?? former?.version {
-                    entry = Entry(value: contents.value, version: version, deadline: former?.deadline ?? 0)
+                    entry = Entry(
+                        value: contents.value, version: version, deadline: former?.deadline ?? Entry.noDeadline)
                 }
             }
             return try body(&contents)
@@ -149,8 +156,9 @@ final class Keyspace {
     }
 
     private func store(_ new: consuming Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
-        var former = nil as Revision?
-        var version = 0 as Int64
+        var former: Revision?
+        // The version stays 0 if an absent key is removed, which is no change.
+        var version: Int64 = 0
         var mayExpire = false
         func replace(_ entry: inout Entry?) {
             // The map hashes the former string and the new string.
@@ -175,6 +183,7 @@ final class Keyspace {
     /// True if a change may have to be recorded for the history or a subscription.
     private var isObserved: Bool { settings.retention > 0 || !settings.subscriptions.isEmpty }
 
+    /// Records a change for the key's mark, its history, the subscriptions and the agenda.
     private func noteChange(
         of name: ByteString, from former: Revision?, in version: Int64, mayExpire: Bool,
         as removal: KeyChange.Kind = .removed
@@ -190,10 +199,13 @@ final class Keyspace {
         }
         if settings.subscriptions.contains(where: { $0.covers(key) }) {
             let value = entries[name]?.value
-            work += 500 + (value?.kind == .string ? value?.count ?? 0 : 0)
+            work += Self.workPerSubscribedChange
+            if let value, value.kind == .string { work += value.count }
             consequences.changes.append(KeyChange(key, to: value, in: Version(rawValue: version), removal: removal))
         }
-        if mayExpire || former != nil && (former?.deadline != 0 || settings.retention > 0) { schedule(key) }
+        let hadDeadline = former != nil && former?.deadline != Entry.noDeadline
+        let hasNewRevision = former != nil && settings.retention > 0
+        if mayExpire || hadDeadline || hasNewRevision { schedule(key) }
     }
 
     /// Removes the keys of the database in some slots.
@@ -213,6 +225,7 @@ final class Keyspace {
         Self.clearInBackground(&state.databases[database])
         let own = state.agenda.map(\.key).filter { $0.database == database }
         work += state.agenda.count
+        // If most of the agenda belongs to this database, building it anew is less work than removing those keys.
         guard 2 * own.count > state.agenda.count else { return own.forEach(schedule) }
         let others = state.agenda.filter { $0.key.database != database }
         Self.clearInBackground(&state.agenda)
@@ -220,11 +233,11 @@ final class Keyspace {
         for key in marked + state.history.map(\.key) { schedule(key) }
     }
 
-    /// Empties a map, and frees its entries on another thread: that takes a tenth of a second for a million entries.
+    /// Empties a map, and frees the entries of a large map on another thread.
     private static func clearInBackground<Key, Value>(_ map: inout KeyedMap<Key, Value>) {
         let former = map
         map.removeAll()
-        if former.count > 4096 { Task.detached(priority: .background) { withExtendedLifetime(former) {} } }
+        if former.count > freedInPlaceMax { Task.detached(priority: .background) { withExtendedLifetime(former) {} } }
     }
 
     /// Returns the indices of the database's entries in some slots.
@@ -271,22 +284,25 @@ final class Keyspace {
     /// Removes all that has expired of a key: its entry, fields, mark and history.
     func sweep(_ key: Key) throws {
         _ = try inDatabase(key.database) { try entry(key.name) }
-        if state.marks[key]?.deadline ?? .max <= now { state.marks[key] = nil }
+        if let mark = state.marks[key], mark.deadline <= now { state.marks[key] = nil }
         while let due = historyDue(of: key), due <= now { _ = state.history[key]?.popFirst() }
         if state.history[key]?.isEmpty == true { state.history[key] = nil }
         schedule(key)
     }
 
+    /// Returns the time at which the oldest former state of a key leaves the retention; nil if the key has no history.
     private func historyDue(of key: Key) -> Int? {
         guard !state.history.isEmpty, let oldest = state.history[key]?.first else { return nil }
         return Timestamp(nanoseconds: oldest.end).milliseconds + settings.retention + 1
     }
 
+    /// Puts a key on the agenda for the first time at which anything of it expires, or takes the key off the agenda.
     private func schedule(_ key: Key) {
         let markDue = state.marks.isEmpty ? nil : state.marks[key]?.deadline
         let due = min(
             state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)
-        if state.agenda[key] ?? .max != due { state.agenda[key] = due == .max ? nil : due }
+        let scheduled = due == .max ? nil : due
+        if state.agenda[key] != scheduled { state.agenda[key] = scheduled }
     }
 
     // MARK: - The past
@@ -297,7 +313,8 @@ final class Keyspace {
     func revision(of name: ByteString, asOf version: Version?, lastUpdate: Timestamp) throws -> Revision? {
         let present = try entry(name).map(Revision.init)
         guard let version = version?.rawValue else { return present }
-        guard version <= max(state.lastVersion, lastUpdate.nanoseconds, present?.version ?? 0) else {
+        let latest = max(state.lastVersion, lastUpdate.nanoseconds, present?.version ?? 0)
+        guard version <= latest else {
             throw isQuery ? NeedsUpdate() : StoreError.versionInFuture(Version(rawValue: version))
         }
         // The present state has not changed since its own version, so it needs no history.

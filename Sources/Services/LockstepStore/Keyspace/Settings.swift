@@ -26,6 +26,7 @@ struct Settings: Codable, Sendable {
 
     struct SubscriptionEnded: Error, Codable {}
 
+    /// The most triggers and watches together. Each change of a key is compared with all of them.
     static let subscriptionsMax = 1024
 
     /// The number of changes, by which a shard knows a later copy.
@@ -38,7 +39,10 @@ struct Settings: Codable, Sendable {
 
     mutating func apply(_ change: Change, at time: Timestamp) throws {
         let now = time.milliseconds
-        var kept = subscriptions.filter { $0.deadline ?? .max > now }
+        var kept = subscriptions.filter { subscription in
+            guard let deadline = subscription.deadline else { return true }
+            return deadline > now
+        }
         switch change {
         case .retention(let milliseconds):
             historyStart = firstVersion(at: time)
@@ -54,7 +58,13 @@ struct Settings: Codable, Sendable {
         case .unsubscribe(let name): kept.removeAll { $0.name == name }
         }
         subscriptions = kept
-        number = number + 1
+        number += 1
+    }
+
+    /// Returns true if a shard with another copy, or with none, should adopt these settings.
+    func isLater(than other: Settings?) -> Bool {
+        guard let other else { return true }
+        return number > other.number
     }
 
     /// Returns the first version as of which a key can still be read.

@@ -34,9 +34,14 @@ distributed actor StoreShard: ResultAware {
     /// The keys of the changes that have arrived while the shard was stopped, or had no room for a timer. A sweep counts them.
     @PerShard private var uncountedArrivals: [Key] = []
     @Local private var interpreter: Interpreter
+    @Local private var reportViolation: ViolationReporter?
 
-    init(actorSystem: LockstepSystem) throws {
+    typealias ViolationReporter = @Sendable (InvariantViolation) -> Void
+
+    /// - Parameter reportViolation: If a test passes this, the shard checks its invariants after each update of its keys.
+    init(actorSystem: LockstepSystem, reportViolation: ViolationReporter? = nil) throws {
         self.actorSystem = actorSystem
+        self.reportViolation = reportViolation
         interpreter = try Interpreter()
     }
 
@@ -80,10 +85,11 @@ distributed actor StoreShard: ResultAware {
         return responses
     }
 
-    /// Leaves the messages in the response if the outbox is full.
+    /// Sends the messages that a script or a transaction has published to the node of its client.
     private func sendMessages(of response: inout Response, to publisher: Publisher) {
         let delivery = Publisher.Delivery(
             ticket: publisher.ticket, messages: response.notices?.filter(\.isMessage) ?? [])
+        // If the outbox is full, the messages stay in the response, and the node publishes them itself.
         guard !delivery.messages.isEmpty, (try? call(publisher.receiver, with: delivery)) != nil else { return }
         response.notices?.removeAll(where: \.isMessage)
         response.hasPublished = true
@@ -121,10 +127,12 @@ distributed actor StoreShard: ResultAware {
 
     private func item(_ key: Key, asOf version: Version?, _ reading: Reading?) throws -> Item? {
         try withKeyspace(reading, in: key.database) { keys, _ in
-            guard let revision = try keys.revision(of: key.name, asOf: version, lastUpdate: context.now),
-                revision.deadline == 0 || revision.deadline > version?.time.milliseconds ?? keys.now
-            else { return nil }
-            return Item(key.name, revision)
+            guard let revision = try keys.revision(of: key.name, asOf: version, lastUpdate: context.now) else {
+                return nil
+            }
+            let time = version?.time.milliseconds ?? keys.now
+            let hasExpired = revision.deadline != Entry.noDeadline && revision.deadline <= time
+            return hasExpired ? nil : Item(key.name, revision)
         }
     }
 
@@ -135,7 +143,8 @@ distributed actor StoreShard: ResultAware {
         try withKeyspace(reading, in: prefix.database) { keys, local in
             var page = Page()
             var bytes = 0
-            page.next = keys.scan(from: cursor, local, while: { $0 < 2048 && bytes < 1 << 20 }) { name, entry in
+            func hasRoom(afterVisiting count: Int) -> Bool { count < Page.visitedKeysMax && bytes < Page.bytesMax }
+            page.next = keys.scan(from: cursor, local, while: hasRoom) { name, entry in
                 guard name.starts(with: prefix.name) else { return }
                 page.items.append(Item(name, Revision(entry), withValue: withValues))
                 bytes += name.count + (page.items.last?.value?.count ?? 0)
@@ -149,7 +158,7 @@ distributed actor StoreShard: ResultAware {
     @Query distributed func currentSettings() -> Settings? { settings }
 
     /// Takes a copy of shard 0's settings, unless this shard has a later copy.
-    distributed func adopt(_ copy: Settings) { if copy.number > settings?.number ?? -1 { settings = copy } }
+    distributed func adopt(_ copy: Settings) { if copy.isLater(than: settings) { settings = copy } }
 
     /// Changes the settings of shard 0, and returns them.
     distributed func change(_ change: Settings.Change) throws -> Settings {
@@ -185,6 +194,9 @@ distributed actor StoreShard: ResultAware {
 
     // MARK: - Lending the state
 
+    /// Runs `body` with the shard's state, and then sends the changes to their subscriptions.
+    ///
+    /// - Parameter reading: The inputs of a query; nil for an update.
     private func withKeyspace<Result>(
         _ reading: Reading?, in database: Int = 0, _ body: (Keyspace, LocalKeys) throws -> Result
     ) throws -> Result {
@@ -198,6 +210,13 @@ distributed actor StoreShard: ResultAware {
         return try withLocalKeys { local in
             exchangeState(with: &keys.state)
             defer {
+                if let reportViolation, reading == nil {
+                    do throws(InvariantViolation) {
+                        try keys.checkInvariants(ofKeysWhere: local.contains)
+                    } catch {
+                        reportViolation(error)
+                    }
+                }
                 exchangeState(with: &keys.state)
                 let changes = exchange(&keys.consequences, with: .init()).changes
                 if !changes.isEmpty, canReturnBorrowedEntries() {
@@ -252,7 +271,7 @@ distributed actor StoreShard: ResultAware {
         // After a full outbox, an arrival or a sweep tries again.
         while let next = backlog.waiting.first, let id = try? call(next.callback, with: next.change) {
             _ = backlog.waiting.popFirst()
-            backlog.inFlight = backlog.inFlight + 1
+            backlog.inFlight += 1
             backlog.sender = shard
             deliveries[id] = key
         }
@@ -337,6 +356,11 @@ struct Item: Codable, Sendable {
 /// A part of a list of keys.
 @Wire
 struct Page: Codable, Sendable {
+    /// The number of visited keys after which a part ends, so that the shard's updates get their turn.
+    static let visitedKeysMax = 2048
+    /// The size after which a part ends, so that large values do not add up in one reply.
+    static let bytesMax = 1 << 20
+
     var items: [Item] = []
     /// The position of the next part; nil after the last part.
     var next: KeyPosition?
@@ -345,6 +369,7 @@ struct Page: Codable, Sendable {
 /// The result of looking at a part of a shard's agenda.
 @Wire
 struct DueKeys: Codable, Sendable {
+    /// The length of a part. It bounds the work of the query, and of the sweep that follows.
     static let sampleCount = 2048
 
     let keys: [Key]

@@ -16,17 +16,25 @@ extension Node {
         _ name: String = Namespace.defaultName, shards: Int = 1, placement: ReplicaPlacement = .everyone,
         options: GroupOptions = GroupOptions(durability: .everyMember)
     ) async throws -> Namespace {
+        try await namespace(name, shards: shards, placement: placement, options: options, reportViolation: nil)
+    }
+
+    /// Hosts a namespace whose shards check their invariants if a test passes `reportViolation`.
+    func namespace(
+        _ name: String, shards: Int, placement: ReplicaPlacement, options: GroupOptions,
+        reportViolation: StoreShard.ViolationReporter?
+    ) async throws -> Namespace {
         var shardOptions = options
-        shardOptions.ringBytes = options.ringBytes ?? 1 << 19
+        shardOptions.ringBytes = options.ringBytes ?? Namespace.ringBytes
         shardOptions.allowedAtMemoryLimit.formUnion([
             "free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival",
         ])
         var feedOptions = GroupOptions()
-        feedOptions.changesKept = 1 << 16
+        feedOptions.changesKept = Namespace.changesKept
         feedOptions.allowedAtMemoryLimit = ["note", "noteGap"]
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
         let shards = try await host(GroupID(name), shards: shards, placement: placement, options: shardOptions) {
-            try StoreShard(actorSystem: $0)
+            try StoreShard(actorSystem: $0, reportViolation: reportViolation)
         }
         var namespace = Namespace(name, shards) { feed }
         namespace.isDurable = options.durability != .inMemory
@@ -36,10 +44,18 @@ extension Node {
 }
 
 extension Namespace {
-    /// Waits until the first shard of a new namespace has its slots. Only a call that names a key waits for them by itself, and a script
-    /// may name none. A namespace that is out of service is awaited for five seconds only, because its callers get errors of their own.
+    /// The default size of a shard's rings, which hold several batches of commands from each node.
+    fileprivate static let ringBytes = 1 << 19
+    /// The number of changes by which a watch may fall behind before it reports that it has missed some.
+    fileprivate static let changesKept = 1 << 16
+    /// The longest wait for the first slots. A server starts even if its namespace is out of service.
+    private static let slotsTimeout = Duration.seconds(5)
+
+    /// Waits until the first shard of a new namespace has its slots. Only a call that names a key waits for the slots by itself,
+    /// and a script may name no key.
     package func waitForSlots() async {
-        _ = try? await shards.within(.seconds(5)).read([], Reading(), with: [KeyPosition(firstIn: 0)])
+        // If the namespace is out of service, each later call gets an error of its own.
+        _ = try? await shards.within(Self.slotsTimeout).read([], Reading(), with: [KeyPosition(firstIn: 0)])
     }
 }
 

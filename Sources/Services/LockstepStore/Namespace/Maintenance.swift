@@ -4,9 +4,12 @@ import LockstepShards
 ///
 /// The node looks for work with queries of its own replicas, so an idle store writes nothing to its log.
 struct Maintenance {
+    /// The time between two sweeps of a shard in which something expires. It is the default of Redis too.
     private static let period = Duration.milliseconds(100)
     /// The number of periods between two looks at the shards and the settings, and at a shard in which nothing expires.
     private static let slowPeriods = 10
+    /// The timeout of each call, so that a suspended shard holds up the other shards only briefly.
+    private static let callTimeout = Duration.seconds(1)
 
     private struct Shard {
         let handle: StoreShard.Handle
@@ -45,22 +48,23 @@ struct Maintenance {
     }
 
     private func addNew(to shards: inout [Shard]) async throws {
-        let all = namespace.shards.within(.seconds(1)).shards
+        let all = namespace.shards.within(Self.callTimeout).shards
         for index in try await (0..<all.groupCount).dropFirst(shards.count) {
-            shards.append(Shard(handle: try await all.shard(index).reading(.local).within(.seconds(1))))
+            shards.append(Shard(handle: try await all.shard(index).reading(.local).within(Self.callTimeout)))
         }
     }
 
     /// Finishes a change of the settings whose caller has died, and ends the watches that were not renewed.
     private func checkSettings(of shard: StoreShard.Handle, against first: StoreShard.Handle) async throws {
         let original = try await first.currentSettings() ?? Settings()
-        if try await shard.currentSettings()?.number ?? -1 < original.number { try await shard.adopt(original) }
+        if original.isLater(than: try await shard.currentSettings()) { try await shard.adopt(original) }
+        guard shard.group.id == first.group.id else { return }
         let now = Timestamp.present.milliseconds
-        if shard.group.id == first.group.id,
-            let ended = original.subscriptions.first(where: { $0.deadline ?? .max < now })
-        {
-            _ = try await first.change(.unsubscribe(name: ended.name))
+        let ended = original.subscriptions.first { subscription in
+            guard let deadline = subscription.deadline else { return false }
+            return deadline < now
         }
+        if let ended { _ = try await first.change(.unsubscribe(name: ended.name)) }
     }
 
     /// Sweeps a part of the agenda, and further parts as long as they have many due keys. Returns the next ``Shard/rank``.
@@ -71,7 +75,8 @@ struct Maintenance {
             let due = try await shard.handle.dueKeys(from: rank, Reading())
             if !due.keys.isEmpty { try await shard.handle.sweep(due.keys) }
             rank = due.next
-            guard due.keys.count > DueKeys.sampleCount / 10, .now < deadline else { return due.total == 0 ? nil : rank }
+            let hasManyDueKeys = due.keys.count > DueKeys.sampleCount / 10
+            guard hasManyDueKeys, .now < deadline else { return due.total == 0 ? nil : rank }
         }
     }
 }

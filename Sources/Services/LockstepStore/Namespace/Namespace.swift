@@ -179,7 +179,8 @@ extension Item {
         guard let value = Value(storedBytes: bytes) else {
             throw .undecodable(key: name.description, type: "\(Value.self)")
         }
-        let deadline = deadline == 0 ? nil : Timestamp(nanoseconds: Int64(clamping: Int128(deadline) * 1_000_000))
+        let deadline =
+            deadline == Entry.noDeadline ? nil : Timestamp(nanoseconds: Int64(clamping: Int128(deadline) * 1_000_000))
         return Versioned(key: name.description, value: value, version: Version(rawValue: version), deadline: deadline)
     }
 }

@@ -49,6 +49,12 @@ public enum Condition: Codable, Sendable, Hashable {
 
     func check(_ entry: Entry?) throws(StoreError) {
         let present = entry.map { Version(rawValue: $0.version) }
-        guard self == .always || self == present.map(Self.version) ?? .absent else { throw .conflict(present: present) }
+        let isMet =
+            switch self {
+            case .always: true
+            case .absent: present == nil
+            case .version(let version): present == version
+            }
+        guard isMet else { throw .conflict(present: present) }
     }
 }

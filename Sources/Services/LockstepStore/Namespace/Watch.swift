@@ -25,7 +25,12 @@ public struct Watch: AsyncSequence, Sendable {
 
     /// Renews the subscription of a watch, until the watch is released. So the subscription of a process that has died ends too.
     fileprivate final class Registration: Sendable {
+        /// The time after which the subscription of a dead process ends.
         private static let lifetime = Duration.seconds(60)
+        /// The time between two renewals. Several renewals may fail before the subscription ends.
+        private static let renewalInterval = lifetime / 6
+        /// The time after a failed renewal until the next attempt.
+        private static let retryPause = Duration.milliseconds(200)
 
         private let renewing: Task<Void, Never>
 
@@ -35,7 +40,7 @@ public struct Watch: AsyncSequence, Sendable {
             try await namespace.change(.subscribe(subscription, lifetime: lifetime))
             renewing = Task {
                 var hasLapsed = false
-                var pause = Self.lifetime / 6
+                var pause = Self.renewalInterval
                 // A sleep fails only if the task is cancelled, which ends the loop.
                 while (try? await Task.sleep(for: pause)) != nil {
                     do {
@@ -49,10 +54,10 @@ public struct Watch: AsyncSequence, Sendable {
                             try await namespace.change(.renew(name: name, lifetime: lifetime))
                         }
                         hasLapsed = false
-                        pause = Self.lifetime / 6
+                        pause = Self.renewalInterval
                     } catch {
                         hasLapsed = hasLapsed || error is Settings.SubscriptionEnded
-                        pause = .milliseconds(200)
+                        pause = Self.retryPause
                     }
                 }
                 // If this call fails, the subscription ends with its lifetime.

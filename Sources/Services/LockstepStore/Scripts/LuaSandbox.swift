@@ -20,8 +20,16 @@ final class LuaSandbox {
     struct LimitExceeded: Error { let limit: String }
 
     // Replicas must agree on the limits, so they are no settings.
-    private static let (instructionsMax, bytesMax) = (200_000_000, 256 << 20)
+    /// The most instructions of one script: about two seconds, in which its shard runs nothing else.
+    private static let instructionsMax = 200_000_000
+    /// The most memory of one script.
+    private static let bytesMax = 256 << 20
+    /// The most memory that the sandbox keeps between two scripts.
     private static let cacheBytesMax = 16 << 20
+    /// The size of the buffer for replies between two scripts. A larger reply gets a larger buffer for its script only.
+    private static let usualReplyBytes = 4096
+    /// The most bytes of a script's own error text that its client gets.
+    private static let errorBytesMax = 1024
 
     /// The instructions that the last run has used.
     private(set) var instructionsUsed = 0
@@ -29,7 +37,7 @@ final class LuaSandbox {
     private var emptyImage: [UInt8] = []
     private var images: [ByteString: [UInt8]] = [:]
     private var host: Host?
-    private var lastReply = UnsafeMutableRawBufferPointer.allocate(byteCount: 4096, alignment: 1)
+    private var lastReply = UnsafeMutableRawBufferPointer.allocate(byteCount: usualReplyBytes, alignment: 1)
     private var hostError: (any Error)?
 
     init() throws(StoreError) {
@@ -85,15 +93,21 @@ final class LuaSandbox {
                 instructionsUsed = Self.instructionsMax - Int(lockstep_lua_instructions_left(lua))
                 // A script that has used much memory must not keep it from the keys.
                 if lockstep_lua_image(lua).count > Self.cacheBytesMax { restore(emptyImage) }
-                if lastReply.count > 4096 { resizeReply(to: 4096) }
+                if lastReply.count > Self.usualReplyBytes { resizeReply(to: Self.usualReplyBytes) }
             }
             return try call(with: input) { lockstep_lua_run(lua, $0, Int64(Self.instructionsMax), callbacks, &$1) }
         }
     }
 
     private func answer(_ kind: Int32, _ words: [ByteString], _ reply: inout lockstep_bytes) -> Int64 {
+        // The numbers are those that `prelude.lua` passes.
         let request: Request =
-            kind == 0 ? .sha1(of: words.first ?? "") : kind == 1 ? .random : .command(words, usesRESP3: kind == 3)
+            switch kind {
+            case 0: .sha1(of: words.first ?? "")
+            case 1: .random
+            case 3: .command(words, usesRESP3: true)
+            default: .command(words, usesRESP3: false)
+            }
         do {
             guard let (bytes, cost) = try host?(request) else { return -1 }
             if bytes.count > lastReply.count { resizeReply(to: bytes.count) }
@@ -119,7 +133,8 @@ final class LuaSandbox {
             switch function(lockstep_bytes(input), &output) {
             case LOCKSTEP_LUA_OK: return Array(UnsafeRawBufferPointer(output))
             case LOCKSTEP_LUA_ERROR:
-                throw CommandError(String(decoding: UnsafeRawBufferPointer(output).prefix(1024), as: UTF8.self))
+                throw CommandError(
+                    String(decoding: UnsafeRawBufferPointer(output).prefix(Self.errorBytesMax), as: UTF8.self))
             case LOCKSTEP_LUA_OUT_OF_MEMORY: throw LimitExceeded(limit: "\(Self.bytesMax >> 20) MiB of memory")
             default: throw hostError.take() ?? LimitExceeded(limit: "\(Self.instructionsMax) instructions")
             }

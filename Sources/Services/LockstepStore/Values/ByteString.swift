@@ -9,7 +9,10 @@ package struct ByteString: Sendable {
         static let capacity = 22
 
         // The unused bytes are zero, so equal strings have equal fields.
-        var (first, second, third, fourth): (UInt64, UInt64, UInt32, UInt16) = (0, 0, 0, 0)
+        var first: UInt64 = 0
+        var second: UInt64 = 0
+        var third: UInt32 = 0
+        var fourth: UInt16 = 0
         var count: UInt8 = 0
     }
 

@@ -3,10 +3,13 @@ import LockstepShards
 /// The value of a key, with its version and its deadline.
 @Wire
 struct Entry: Codable, Sendable {
+    /// The ``deadline`` of a key that does not expire.
+    static let noDeadline = 0
+
     var value: Value
     /// The ``Version`` of the last change.
     var version: Int64
-    /// The time at which the key expires, in milliseconds since 1970; 0 if it does not expire.
+    /// The time at which the key expires, in milliseconds since 1970, or ``noDeadline``.
     var deadline: Int
 
     // Each change hashes these names, and each snapshot repeats them for every key.
@@ -14,7 +17,7 @@ struct Entry: Codable, Sendable {
 
     /// The time at which the key or one of its fields expires; nil if nothing does.
     var due: Int? {
-        let own = deadline == 0 ? nil : deadline
+        let own = deadline == Self.noDeadline ? nil : deadline
         guard case .hash(let hash) = value, let field = hash.firstDeadline else { return own }
         return min(own ?? .max, field)
     }

@@ -18,7 +18,7 @@ package struct Glob: Sendable {
                     star = (place, offset)
                 } else if place < pattern.count, let next = end(ofItemAt: place, matching: text[offset]) {
                     place = next
-                    offset = offset + 1
+                    offset += 1
                 } else if let last = star {
                     place = last.place
                     offset = last.offset + 1
@@ -51,10 +51,10 @@ package struct Glob: Sendable {
             if first == UInt8(ascii: "\\"), place + 1 < pattern.count {
                 first = pattern[place + 1]
                 last = pattern[place + 1]
-                place = place + 1
+                place += 1
             } else if place + 2 < pattern.count, pattern[place + 1] == UInt8(ascii: "-") {
                 last = pattern[place + 2]
-                place = place + 2
+                place += 2
             }
             isFound = isFound || (min(first, last)...max(first, last)).contains(byte)
             place += 1

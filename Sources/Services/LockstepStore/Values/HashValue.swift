@@ -33,8 +33,8 @@ struct HashValue: Codable, Sendable {
 
     /// All fields and their values. A small hash has them in the order of insertion.
     var pairs: [(field: ByteString, value: ByteString)] {
-        (count <= smallCount ? fields.sorted { $0.value.number < $1.value.number } : Array(fields))
-            .map { ($0.key, $0.value.value) }
+        let ordered = count <= smallCount ? fields.sorted { $0.value.number < $1.value.number } : Array(fields)
+        return ordered.map { ($0.key, $0.value.value) }
     }
 
     /// Sets a field, and returns true if the field is new.
@@ -57,6 +57,9 @@ struct HashValue: Codable, Sendable {
     // MARK: - Deadlines
 
     var firstDeadline: Int? { deadlines.isEmpty ? nil : Int(deadlines[rank: 0].score) }
+
+    /// True if each deadline belongs to a field that the hash has.
+    var hasOnlyDeadlinesOfFields: Bool { deadlines.scores.keys.allSatisfy { fields[$0] != nil } }
 
     func deadline(of field: ByteString) -> Int? { deadlines[field].map(Int.init) }
 

@@ -2,8 +2,14 @@
 ///
 /// The string has the format that Redis documents, so values that `GET` returns can be copied between the two systems.
 struct HyperLogLog {
-    private static let (indexBits, registerCount, headerBytes) = (14, 1 << 14, 16)
-    private static let (denseBytes, sparseBytesMax) = (headerBytes + registerCount * 6 / 8, 3000)
+    /// The bits of a hash that choose its register.
+    private static let indexBits = 14
+    private static let registerCount = 1 << indexBits
+    private static let headerBytes = 16
+    /// The size of the dense encoding, which has six bits for each register.
+    private static let denseBytes = headerBytes + registerCount * 6 / 8
+    /// The size at which the sparse encoding gives way to the dense encoding: the default of `hll-sparse-max-bytes`.
+    private static let sparseBytesMax = 3000
 
     /// For each index, the greatest position of the lowest set bit in the hashes with that index.
     private var registers = [UInt8](repeating: 0, count: registerCount)

@@ -1,7 +1,12 @@
 /// A point on the earth. A sorted set keeps a location as a score: a geohash of 26 bits for each coordinate, as in Redis.
 struct Location {
-    static let (longitudes, latitudes) = (-180.0...180.0, -85.051_128_78...85.051_128_78)
-    private static let (bits, earthMeters) = (26, 6_372_797.560_856)
+    static let longitudes = -180.0...180.0
+    /// The latitudes of the Web Mercator projection, which Redis uses too.
+    static let latitudes = -85.051_128_78...85.051_128_78
+    /// The bits of each coordinate. Both together fit exactly into the 53 bits of a score.
+    private static let bits = 26
+    /// The radius of the earth as Redis has it, so that distances are the same.
+    private static let earthMeters = 6_372_797.560_856
 
     /// The coordinates in degrees.
     let longitude: Double

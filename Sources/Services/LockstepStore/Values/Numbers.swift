@@ -21,7 +21,9 @@ extension ByteString {
     /// The floating-point number that the string spells; nil for NaN, and for a finite number that is too large.
     package var double: Double? {
         if let integer { return Double(integer) }
-        guard count <= 5120, !contains(0), let number = Double(description), !number.isNaN else { return nil }
+        // Redis refuses a longer number too.
+        let lengthMax = 5120
+        guard count <= lengthMax, !contains(0), let number = Double(description), !number.isNaN else { return nil }
         return number.isFinite || uppercased.contains(UInt8(ascii: "I")) ? number : nil
     }
 
@@ -77,7 +79,7 @@ private struct DecimalNumber {
         self.significand = significand
         while self.significand != 0, self.significand.isMultiple(of: 10) {
             self.significand = self.significand / 10
-            self.exponent = self.exponent + 1
+            self.exponent += 1
         }
     }
 

@@ -25,6 +25,9 @@ struct SortedSet: Sendable {
     /// All elements in ascending order.
     var elements: [Element] { order.map(\.key) }
 
+    /// True if the index has exactly the members, each with its present score.
+    var isOrderedByScores: Bool { order.count == count && order.keys.allSatisfy { scores[$0.member] == $0.score } }
+
     subscript(member: ByteString) -> Double? { scores[member] }
 
     subscript(rank rank: Int) -> Element { order[rank: rank].key }

@@ -8,7 +8,8 @@ struct StreamID: Codable, Sendable, Comparable {
 
     private enum CodingKeys: String, CodingKey { case time = "t", sequence = "s" }
 
-    static let (min, max) = (StreamID(time: 0, sequence: 0), StreamID(time: .max, sequence: .max))
+    static let min = StreamID(time: 0, sequence: 0)
+    static let max = StreamID(time: .max, sequence: .max)
 
     static func < (one: StreamID, other: StreamID) -> Bool { (one.time, one.sequence) < (other.time, other.sequence) }
 
@@ -108,8 +109,9 @@ struct ConsumerGroup: Codable, Sendable {
 
     @Wire
     struct Consumer: Codable, Sendable {
-        /// The times of the last attempt to read or claim, and of the last success.
+        /// The time of the last attempt to read or claim, in milliseconds since 1970.
         var seenTime: Int
+        /// The time of the last attempt that has got an entry; nil if there was none.
         var activeTime: Int?
         var pending = ReplicatedSortedMap<StreamID, Bool>()
     }
