@@ -49,7 +49,7 @@ struct SimCommand: AsyncParsableCommand {
             wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
             \(ShardBug.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
             \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --byzantine: \
-            \(ByzantineFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
+            \(ByzantineBug.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
         )
     )
@@ -129,7 +129,7 @@ struct SimCommand: AsyncParsableCommand {
         case coordination(CoordinationFlaw?, ClusterFaults)
         case shards(ShardBug?, ClusterFaults)
         case collectives(CollectiveFlaw?, ClusterFaults)
-        case byzantine(ByzantineFlaw?)
+        case byzantine(ByzantineBug?)
     }
 
     private func subject() throws -> Subject {
@@ -227,7 +227,7 @@ struct SimCommand: AsyncParsableCommand {
             trace = result.trace
             violation = result.violation
         case .byzantine(let flaw):
-            let result = ByzantineSimulation(seed: seed, flaw: flaw, isTraced: true).run()
+            let result = ByzantineSimulation(seed: seed, injectedBug: flaw, isTraced: true).run()
             trace = result.trace
             violation = result.violation
         }
@@ -252,7 +252,7 @@ struct SimCommand: AsyncParsableCommand {
             case .collectives(let flaw, let faults):
                 SimulationCampaign(seeds: range, collectivesWith: faults, flaw: flaw)
             case .lasting(let rules): SimulationCampaign(lastingSeeds: range, rules: rules)
-            case .byzantine(let flaw): SimulationCampaign(byzantineSeeds: range, flaw: flaw)
+            case .byzantine(let flaw): SimulationCampaign(byzantineSeeds: range, injectedBug: flaw)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()

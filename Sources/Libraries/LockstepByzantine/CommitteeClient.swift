@@ -11,7 +11,7 @@ import NIOPosix
 ///
 /// The client needs no cluster key, and trusts no single party. It connects in the background, and sends a request again until it is answered.
 public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
-    private let rules: Constitution
+    private let parameters: CommitteeParameters
     private let calls: NIOLoopBound<OpenCalls>
 
     /// Creates a client.
@@ -20,7 +20,7 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
     public init(of committee: Committee) async throws {
         try committee.check()
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        rules = Constitution(committee)
+        parameters = CommitteeParameters(committee)
         calls = try await loop.submit { NIOLoopBound(OpenCalls(committee, on: loop), eventLoop: loop) }.get()
     }
 
@@ -41,21 +41,23 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
         async throws -> Machine.Reply
     {
         let client = key.publicKey.bytes
-        guard rules.clients.contains(client) else {
+        guard parameters.clients.contains(client) else {
             throw ByzantineError(
                 .notSent,
                 "The committee has no client with the key \(key.publicKey). Add the key to `clients` everywhere.")
         }
         // For either cause, the caller learns that the request was not sent.
-        guard let body = try? WireWriter.bytes(of: request), body.count <= Constitution.bodyBytesMax else {
+        guard let body = try? WireWriter.bytes(of: request), body.count <= CommitteeParameters.bodyBytesMax else {
             throw ByzantineError(
-                .notSent, "The request cannot be encoded in \(Constitution.bodyBytesMax) bytes. Send a smaller request."
+                .notSent,
+                "The request cannot be encoded in \(CommitteeParameters.bodyBytesMax) bytes. Send a smaller request."
             )
         }
         try Task.checkCancellation()
-        var signed = SignedRequest(client: client, number: try RequestNumbers.begin(for: client, in: rules), body: body)
-        defer { RequestNumbers.end(for: client, in: rules) }
-        signed.signature = Cryptography.signing(with: key)(rules.text(of: signed.statement))
+        var signed = SignedRequest(
+            client: client, number: try RequestNumbers.begin(for: client, in: parameters), body: body)
+        defer { RequestNumbers.end(for: client, in: parameters) }
+        signed.signature = Cryptography.signing(with: key)(parameters.text(of: signed.statement))
         let promise = calls.eventLoop.makePromise(of: [UInt8]?.self)
         let deadline = timeout.deadline
         calls.eventLoop.execute { [calls, signed] in calls.value.begin(signed, of: key, deadline: deadline, promise) }
@@ -70,7 +72,7 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
                 .undecodable,
                 """
                 Either the parties cannot decode the request, or the request has run, and its reply is of another type or above \
-                \(Constitution.bodyBytesMax) bytes. Use the machine that the parties run, and keep its replies small.
+                \(CommitteeParameters.bodyBytesMax) bytes. Use the machine that the parties run, and keep its replies small.
                 """
             )
         }

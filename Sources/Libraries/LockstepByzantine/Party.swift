@@ -93,10 +93,11 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             // A checkpoint encodes the whole machine. Changes are only the messages on their way to the gateway.
             options.execution = .dedicatedThread
             options.changesKept = 64
-            let rules = Constitution(committee)
+            let parameters = CommitteeParameters(committee)
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
-                    agreement, Seat(rules, place: place, machine: machine, sign: Cryptography.signing(with: key)),
+                    agreement,
+                    PartyContext(parameters, index: place, machine: machine, sign: Cryptography.signing(with: key)),
                     actorSystem: $0)
             }
             loop.execute { [logger = log.group.logger] in

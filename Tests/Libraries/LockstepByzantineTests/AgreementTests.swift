@@ -6,17 +6,38 @@ import Testing
 final class AgreementTests {
     private var all: TestCommittee
     private var party: Agreement
-    private let seat: Seat
+    private let context: PartyContext
 
     init() throws {
         all = try TestCommittee()
-        all.rules.checkpointInterval = 1
+        all.parameters.checkpointInterval = 1
         party = try Agreement(Ledger())
-        seat = all.seat(1)
+        context = all.context(1)
     }
 
     private func step(_ messages: [Message], ticks: Bool = false) throws {
-        try party.step(messages, ticks: ticks, seat)
+        try party.step(messages, ticks: ticks, context)
+        try party.checkInvariants(context)
+    }
+
+    @Test("The invariants notice a commit without its prepared certificate, and a log that cannot restore the machine")
+    func brokenInvariants() throws {
+        let first = [all.request(1, of: 0)]
+        let prepare = Statement(.prepare, sequence: 1, digest: first.digest)
+        try step([.proposal(all.proposal(first), first), all.vote(prepare, by: 0), all.vote(prepare, by: 2)])
+        var broken = party
+        broken.prepared = nil
+        #expect(throws: Agreement.BrokenInvariant(description: "The party's commit has a prepared certificate.")) {
+            try broken.checkInvariants(self.context)
+        }
+
+        let firstCheckpoint = party.latestCheckpoint
+        try step([all.decision(1, first)])
+        broken = party
+        broken.latestCheckpoint = firstCheckpoint
+        broken.log = []
+        let invariant = "The latest checkpoint and the log can restore the machine."
+        #expect(throws: Agreement.BrokenInvariant(description: invariant)) { try broken.checkInvariants(self.context) }
     }
 
     @Test("A leader that orders only the oldest request at each tick is not wanted")
@@ -26,7 +47,7 @@ final class AgreementTests {
         for (sequence, request) in zip(1..., requests) {
             try step([all.decision(UInt64(sequence), [request])], ticks: true)
         }
-        #expect(party.wish(of: 1) == 1)
+        #expect(party.wishedView(of: 1) == 1)
     }
 
     @Test("A client that always has a newer request deposes no leader")
@@ -36,7 +57,7 @@ final class AgreementTests {
                 [.request(all.request(number + 1, of: 0)), all.decision(number, [all.request(number, of: 0)])],
                 ticks: true)
         }
-        #expect(party.wish(of: 1) == 0)
+        #expect(party.wishedView(of: 1) == 0)
     }
 
     @Test("A batch with an unlisted client is prepared once an honest party has prepared it")
@@ -44,15 +65,15 @@ final class AgreementTests {
         let batch = [all.request(1, of: 0)]
         let prepare = Statement(.prepare, sequence: 1, digest: batch.digest)
         try step([.unlistedProposal(all.proposal(batch), batch), all.vote(prepare, by: 0)])
-        #expect(party.ownVote(.prepare, seat) == nil)
+        #expect(party.ownVote(.prepare, context) == nil)
         try step([all.vote(prepare, by: 2)])
-        #expect(party.ownVote(.commit, seat) != nil)
+        #expect(party.ownVote(.commit, context) != nil)
     }
 
     @Test("A request that its client no longer sends does not outlive a view")
     func removedClient() throws {
         try step([.request(all.request(1, of: 0))] + [2, 3].map { all.vote(Statement(.wish, view: 1), by: $0) })
-        #expect(party.view == 1 && party.pending.isEmpty)
+        #expect(party.view == 1 && party.pendingRequests.isEmpty)
     }
 
     @Test("A proposal for a later view hides no lie of the present view")
@@ -68,9 +89,9 @@ final class AgreementTests {
     func divergence() throws {
         try step([all.decision(1, [all.request(1, of: 0)])])
         try step([1, 2].map { all.vote(Statement(.checkpoint, sequence: 1, digest: [$0]), by: 0) })
-        #expect(party.divergence == nil && party.evidence.isEmpty)
+        #expect(party.divergedAt == nil && party.evidence.isEmpty)
         try step([all.vote(Statement(.checkpoint, sequence: 1, digest: [1]), by: 2)])
-        #expect(party.divergence == 1)
+        #expect(party.divergedAt == 1)
     }
 
     @Test("A party keeps its first state, and a large machine has few checkpoints")
@@ -80,32 +101,34 @@ final class AgreementTests {
         var checkpoints: Set<UInt64> = []
         for number: UInt64 in 1...40 {
             try step([all.decision(number, [all.request(number, of: 0)])])
-            checkpoints.insert(party.latest.sequence)
+            checkpoints.insert(party.latestCheckpoint.sequence)
         }
-        #expect(checkpoints == [0, 15, 29] && seat.executor.machine as? Ledger == first)
+        #expect(checkpoints == [0, 15, 29] && context.executor.machine as? Ledger == first)
     }
 
     @Test("A lone wish is repeated only until the other party has it")
     func loneWish() throws {
-        party.cast(Statement(.wish, view: 1), seat)
+        party.broadcastVote(Statement(.wish, view: 1), context)
         var other = try Agreement(Ledger())
         var counts = [Int]()
         for _ in 0..<2 {
-            guard case .status(_, let status) = other.status(after: 0, all.seat(2)) else { break }
-            let repair = party.repair(for: 2, with: status, seat)
-            try other.step(repair, ticks: false, all.seat(2))
-            counts.append(repair.count)
+            guard case .status(_, let status) = other.status(after: 0, all.context(2)) else { break }
+            let retransmitted = party.retransmissions(to: 2, with: status, context)
+            let otherContext = all.context(2)
+            try other.step(retransmitted, ticks: false, otherContext)
+            try other.checkInvariants(otherContext)
+            counts.append(retransmitted.count)
         }
         #expect(counts == [1, 0])
     }
 
     @Test("A liar that feeds a party one batch at a time does not keep the others from helping it")
     func dripFeeding() throws {
-        guard case .status(_, var status) = party.status(after: 0, seat) else { throw CancellationError() }
-        var pace = RepairPace(turn: 1)
+        guard case .status(_, var status) = party.status(after: 0, context) else { throw CancellationError() }
+        var pacer = RetransmissionPacer(turn: 1)
         let first = (1...100).first { tick in
             status.executed += 1
-            return pace.allowsLarge(for: status, behind: 1000, at: Int64(tick) * 100_000_000)
+            return pacer.allowsLarge(for: status, behind: 1000, at: Int64(tick) * 100_000_000)
         }
         #expect(first == 37)
     }
@@ -116,17 +139,17 @@ final class AgreementTests {
         let batch = [all.request(1, of: 0)]
         try step([hidden, .proposal(all.proposal(batch), batch)])
         for _ in 0..<10 { try step([], ticks: true) }
-        #expect(seat.outbox.contains { $0.message == hidden })
+        #expect(context.outbox.contains { $0.message == hidden })
     }
 
-    @Test("A party that makes no progress for a minute gets a large repair six times")
+    @Test("A party that makes no progress for a minute gets a large retransmission six times")
     func repairPace() throws {
-        guard case .status(_, let status) = party.status(after: 0, seat) else { throw CancellationError() }
-        var pace = RepairPace(turn: 0)
+        guard case .status(_, let status) = party.status(after: 0, context) else { throw CancellationError() }
+        var pacer = RetransmissionPacer(turn: 0)
         var count = 0
         for now in stride(from: Int64(0), to: 65_000_000_000, by: 100_000_000)
-        where pace.allowsLarge(for: status, behind: 1000, at: now) {
-            pace.noteSent(bytes: 1 << 20, at: now)
+        where pacer.allowsLarge(for: status, behind: 1000, at: now) {
+            pacer.noteSent(bytes: 1 << 20, at: now)
             count += 1
         }
         #expect(count == 6)

@@ -15,8 +15,10 @@ struct ByzantineSimulationTests {
         #expect(convictions > 0)
     }
 
-    @Test("Without a rule, or with two liars of four, some seed fails", arguments: ByzantineFlaw.allCases)
-    func eachRuleIsNeeded(flaw: ByzantineFlaw) {
-        #expect(firstSeed(upTo: 5000) { ByzantineSimulation(seed: $0, flaw: flaw).run().violation != nil } != nil)
+    @Test("Without a rule, or with two liars of four, some seed fails", arguments: ByzantineBug.allCases)
+    func eachRuleIsNeeded(injectedBug: ByzantineBug) {
+        #expect(
+            firstSeed(upTo: 5000) { ByzantineSimulation(seed: $0, injectedBug: injectedBug).run().violation != nil }
+                != nil)
     }
 }

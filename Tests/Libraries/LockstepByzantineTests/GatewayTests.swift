@@ -28,7 +28,7 @@ private struct Port {
             case Frame.challenge(let challenge) = try WireReader.value(
                 in: Array(greeting.readableBytesView.dropFirst(4))) as Frame
         {
-            let signature = Cryptography.signing(with: key)(all.rules.hello(to: place, answering: challenge))
+            let signature = Cryptography.signing(with: key)(all.parameters.hello(to: place, answering: challenge))
             frames.insert(Frame.hello(key: key.publicKey.bytes, signature: signature).bytes, at: 0)
         }
         try channel.writeInbound(

@@ -29,7 +29,8 @@ private final class Parties {
     private let host = "127.\((0..<3).map { _ in "\(Int.random(in: 1...254))" }.joined(separator: "."))"
 
     private init() throws {
-        (keys, clientKeys) = ((0..<4).map { _ in PrivateKey() }, (0..<2).map { _ in PrivateKey() })
+        keys = (0..<4).map { _ in PrivateKey() }
+        clientKeys = (0..<2).map { _ in PrivateKey() }
         folder = try TemporaryFolder()
         committee = Committee("ledger", parties: [], clients: Set(clientKeys.map(\.publicKey)))
         committee.parties = keys.enumerated().map { .init("p\($0)", key: $1.publicKey, at: [address($0)]) }

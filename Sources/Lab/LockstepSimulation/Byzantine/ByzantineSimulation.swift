@@ -25,31 +25,37 @@ package final class ByzantineSimulation {
     package struct Result {
         package let violation: Violation?
         package let trace: [String]
-        /// The number of requests that were answered, the number of steps, and the number of liars that an honest party has convicted.
-        package let (answerCount, eventCount, convictionCount): (Int, Int, Int)
+        /// The number of requests that were answered.
+        package let answerCount: Int
+        /// The number of messages that the network has delivered.
+        package let eventCount: Int
+        /// The number of liars against which an honest party has evidence.
+        package let convictionCount: Int
     }
 
     private final class Honest {
         var agreement: Agreement
-        var seat: Seat
+        var context: PartyContext
         var validator: Validator
         var statuses: [Int: Status] = [:]
         var reported: UInt64 = 0
 
-        init(_ seat: Seat, _ rules: Constitution) throws {
+        init(_ context: PartyContext, _ parameters: CommitteeParameters) throws {
             agreement = try Agreement(OrderHash())
-            self.seat = seat
-            validator = Validator(rules)
+            self.context = context
+            validator = Validator(parameters)
         }
     }
 
     private static let clientCount = 3
-    /// The liars' own client, which a party may add or remove at each restart, and a client that no party lists.
-    static let (accomplice, stranger) = (3, 4)
+    /// The liars' own client, which a party may add or remove at each restart.
+    static let accomplice = 3
+    /// A client that no party lists.
+    static let stranger = 4
 
     private var random: SeededRandom
-    private let rules: Constitution
-    private let flaw: ByzantineFlaw?
+    private let parameters: CommitteeParameters
+    private let injectedBug: ByzantineBug?
     private let isTraced: Bool
     private let partyCount: Int
     private var parties: [Int: Honest] = [:]
@@ -66,33 +72,36 @@ package final class ByzantineSimulation {
     private var decided: [UInt64: Digest] = [:]
     /// The replies that honest parties have given.
     private var replies: [Digest: [UInt8]?] = [:]
-    private var (answerCount, eventCount) = (0, 0)
+    private var answerCount = 0
+    private var eventCount = 0
     private var violation: Violation?
     private var trace: [String] = []
 
-    package init(seed: UInt64, flaw: ByzantineFlaw? = nil, isTraced: Bool = false) {
+    package init(seed: UInt64, injectedBug: ByzantineBug? = nil, isTraced: Bool = false) {
         var random = SeededRandom(seed: seed)
-        partyCount = flaw == nil && random.oneIn(8) ? random.pick([5, 7]) : 4
+        partyCount = injectedBug == nil && random.oneIn(8) ? random.pick([5, 7]) : 4
         let committee = Committee(
             "simulated", parties: (0..<partyCount).map { .init("\($0)", key: PublicKey(bytes: [UInt8($0)]), at: []) },
             clients: Set((0...Self.accomplice).map { PublicKey(bytes: [100 + UInt8($0)]) }))
-        var rules = Constitution(committee)
-        rules.verify = { signature, text, key in signature == Self.signature(of: text, by: key) }
-        rules.flaw = flaw
-        rules.patience = random.pick([4, 8])
-        rules.checkpointInterval = UInt64(random.pick([1, 1, 3, 64]))
-        rules.window = UInt64(random.pick([1, 4]))
-        let liars = Array(random.shuffled(Array(0..<partyCount)).prefix(flaw == .oneLiar ? 2 : committee.tolerance))
+        var parameters = CommitteeParameters(committee)
+        parameters.verify = { signature, text, key in signature == Self.signature(of: text, by: key) }
+        parameters.injectedBug = injectedBug
+        parameters.viewChangeTimeoutTicks = random.pick([4, 8])
+        parameters.checkpointInterval = UInt64(random.pick([1, 1, 3, 64]))
+        parameters.window = UInt64(random.pick([1, 4]))
+        let liars = Array(
+            random.shuffled(Array(0..<partyCount)).prefix(injectedBug == .oneLiar ? 2 : committee.tolerance))
         liar = Liar(
-            seats: liars.map { Self.seat($0, rules) }, places: liars, among: partyCount, rules, seed: random.next())
+            contexts: liars.map { Self.context($0, parameters) }, places: liars, among: partyCount, parameters,
+            seed: random.next())
         self.random = random
-        self.rules = rules
-        self.flaw = flaw
+        self.parameters = parameters
+        self.injectedBug = injectedBug
         self.isTraced = isTraced
         deaf = Array(repeating: 0, count: partyCount)
-        clientValidator = Validator(rules)
+        clientValidator = Validator(parameters)
         for place in 0..<partyCount where !liars.contains(place) {
-            parties[place] = try? Honest(Self.seat(place, rules), rules)
+            parties[place] = try? Honest(Self.context(place, parameters), parameters)
         }
         note("the liars are \(liars) of \(partyCount) parties")
     }
@@ -102,8 +111,8 @@ package final class ByzantineSimulation {
         Array(Cryptography.hash(key, text).prefix(8))
     }
 
-    private static func seat(_ place: Int, _ rules: Constitution) -> Seat {
-        Seat(rules, place: place, machine: OrderHash()) { signature(of: $0, by: [UInt8(place)]) }
+    private static func context(_ place: Int, _ parameters: CommitteeParameters) -> PartyContext {
+        PartyContext(parameters, index: place, machine: OrderHash()) { signature(of: $0, by: [UInt8(place)]) }
     }
 
     package func run() -> Result {
@@ -136,7 +145,7 @@ package final class ByzantineSimulation {
         for client in tallies.indices { submit(by: client, to: honest) }
         for round in 0..<20_000 where violation == nil {
             while !network.isEmpty, violation == nil { deliver(isTimely: true) }
-            let machines = honest.compactMap { parties[$0]?.seat.executor.machine as? OrderHash }
+            let machines = honest.compactMap { parties[$0]?.context.executor.machine as? OrderHash }
             if tallies.allSatisfy({ $0 == nil }), machines.allSatisfy({ $0 == machines[0] }) { return }
             if round.isMultiple(of: 3) {
                 for client in tallies.indices where tallies[client] != nil { submit(by: client, to: honest) }
@@ -169,18 +178,18 @@ package final class ByzantineSimulation {
     private func submit(by client: Int, to receivers: [Int]) {
         if tallies[client] == nil {
             requestCount += 1
-            tallies[client] = Tally(Self.request(requestCount, by: client, rules))
+            tallies[client] = Tally(Self.request(requestCount, by: client, parameters))
         }
         guard let request = tallies[client]?.request else { return }
         network += receivers.map { ($0, .request(request)) }
         post(liar.hear(.request(request), from: nil))
     }
 
-    static func request(_ number: UInt64, by client: Int, _ rules: Constitution) -> SignedRequest {
+    static func request(_ number: UInt64, by client: Int, _ parameters: CommitteeParameters) -> SignedRequest {
         var request = SignedRequest(
             client: [100 + UInt8(client)], number: number,
             body: (try? WireWriter.bytes(of: number << 3 | UInt64(client))) ?? [])
-        request.signature = signature(of: rules.text(of: request.statement), by: request.client)
+        request.signature = signature(of: parameters.text(of: request.statement), by: request.client)
         return request
     }
 
@@ -193,11 +202,11 @@ package final class ByzantineSimulation {
         }
         note("party \(place) restarts")
         party.agreement = loaded
-        party.seat = Self.seat(place, rules)
-        var rules = rules
-        if flaw == nil, random.oneIn(2) { rules.clients.remove([100 + UInt8(Self.accomplice)]) }
-        party.validator = Validator(rules)
-        if flaw == .durableVotes { party.agreement.forgetVotes() }
+        party.context = Self.context(place, parameters)
+        var parameters = parameters
+        if injectedBug == nil, random.oneIn(2) { parameters.clients.remove([100 + UInt8(Self.accomplice)]) }
+        party.validator = Validator(parameters)
+        if injectedBug == .durableVotes { party.agreement.forgetVotes() }
         step(place, [], ticks: false)
     }
 
@@ -205,13 +214,16 @@ package final class ByzantineSimulation {
         guard let party = parties[place] else { return }
         var outgoing = [
             Outgoing(
-                party.agreement.status(after: exchange(&party.reported, with: party.agreement.executed), party.seat))
+                party.agreement.status(
+                    after: exchange(&party.reported, with: party.agreement.lastExecuted), party.context))
         ]
         for (other, status) in exchange(&party.statuses, with: [:]).sorted(by: { $0.key < $1.key }) {
-            outgoing += party.agreement.repair(for: other, with: status, party.seat).map { Outgoing($0, to: other) }
+            outgoing += party.agreement.retransmissions(to: other, with: status, party.context).map {
+                Outgoing($0, to: other)
+            }
         }
         send(outgoing, from: place)
-        if party.agreement.needsTicks(party.seat) { step(place, [], ticks: true) }
+        if party.agreement.needsTicks(party.context) { step(place, [], ticks: true) }
     }
 
     private func post(_ messages: [(to: Int, message: Message)]) {
@@ -239,40 +251,51 @@ package final class ByzantineSimulation {
 
     private func step(_ place: Int, _ messages: [Message], ticks: Bool) {
         guard let party = parties[place] else { return }
-        let before = party.agreement.executed
-        do { try party.agreement.step(messages, ticks: ticks, party.seat) } catch {
+        let before = party.agreement.lastExecuted
+        do { try party.agreement.step(messages, ticks: ticks, party.context) } catch {
             fail(.nothingLost, "Party \(place) has failed: \(error)")
         }
-        for decision in party.agreement.log.suffix(Int(party.agreement.executed - before)) {
+        for decision in party.agreement.log.suffix(Int(party.agreement.lastExecuted - before)) {
             let statement = decision.certificate.statement
             note("party \(place) decides the \(statement)")
-            if exchange(&decided[statement.sequence], with: statement.digest) ?? statement.digest != statement.digest {
+            let earlier = decided.updateValue(statement.digest, forKey: statement.sequence)
+            if let earlier, earlier != statement.digest {
                 fail(
                     .totalOrder,
                     "Party \(place) has decided another batch as number \(statement.sequence) than an honest party before."
                 )
             }
         }
-        if party.agreement.executed > decided.count {
+        if party.agreement.lastExecuted > decided.count {
             fail(.integrity, "Party \(place) has a state that no honest party has reached.")
         }
-        if (party.seat.executor.machine as? OrderHash)?.hasRepeated == true {
+        if (party.context.executor.machine as? OrderHash)?.hasRepeated == true {
             fail(.exactlyOnce, "Party \(place) has run a request twice.")
         }
-        if (party.seat.executor.machine as? OrderHash)?.hasServedStranger == true {
+        if (party.context.executor.machine as? OrderHash)?.hasServedStranger == true {
             fail(.integrity, "Party \(place) has run a request of a client that no party lists.")
         }
-        // A party without a rule does contradict itself. The checks above must show what follows from that.
-        if flaw == nil, let accused = party.agreement.evidence.keys.filter({ parties[$0] != nil }).min() {
+        // An injected bug breaks a party's own rules on purpose. The checks above must show the harm that follows.
+        if injectedBug == nil { checkOwnRules(of: party, at: place) }
+        send(exchange(&party.context.outbox, with: []), from: place)
+    }
+
+    private func checkOwnRules(of party: Honest, at place: Int) {
+        if let accused = party.agreement.evidence.keys.filter({ parties[$0] != nil }).min() {
             fail(.integrity, "Party \(place) has evidence against the honest party \(accused).")
         }
-        send(exchange(&party.seat.outbox, with: []), from: place)
+        do {
+            try party.agreement.checkInvariants(party.context)
+        } catch {
+            fail(.integrity, "Party \(place) has broken an invariant: \(error)")
+        }
     }
 
     private func send(_ outgoing: [Outgoing], from sender: Int) {
         for entry in outgoing {
             if case .answer(let answer) = entry.message {
-                if exchange(&replies[answer.request], with: .some(answer.reply)) ?? answer.reply != answer.reply {
+                let earlier = replies.updateValue(answer.reply, forKey: answer.request)
+                if let earlier, earlier != answer.reply {
                     fail(.equalReplicas, "Party \(sender) has given another reply than an honest party before.")
                 }
                 network.append((-1, entry.message))
@@ -285,7 +308,7 @@ package final class ByzantineSimulation {
 
     private func accept(_ message: Message) {
         guard case .answer(let answer) = message, clientValidator.accepts(message) else { return }
-        for client in tallies.indices where tallies[client]?.add(answer, by: rules) == true {
+        for client in tallies.indices where tallies[client]?.add(answer, parameters) == true {
             if replies[answer.request] != .some(answer.reply) {
                 fail(.integrity, "Client \(client) has accepted a reply that no honest party gave.")
             }
@@ -317,7 +340,7 @@ extension Message {
         case .request(let request): "the request \(request.number)"
         case .proposal(let signed, _), .vote(let signed, _): "the \(signed.statement) from \(signed.party)"
         case .viewChange(let change, _): "the \(change.signed.statement) from \(change.signed.party)"
-        case .newView(let newView): "the new view \(newView.signed.statement.view) above number \(newView.floor)"
+        case .newView(let newView): "the new view \(newView.signed.statement.view) above number \(newView.lastDecided)"
         case .decision(let certificate, _), .checkpoint(let certificate, _):
             "a certificate of the \(certificate.statement)"
         case .evidence(let evidence): "evidence against \(evidence.first.party)"
@@ -328,9 +351,9 @@ extension Message {
 
 extension SimulationCampaign {
     /// Runs of Byzantine agreement.
-    package init(byzantineSeeds seeds: Range<UInt64>, flaw: ByzantineFlaw?) {
+    package init(byzantineSeeds seeds: Range<UInt64>, injectedBug: ByzantineBug?) {
         self.init(seeds: seeds) { seed in
-            let result = ByzantineSimulation(seed: seed, flaw: flaw).run()
+            let result = ByzantineSimulation(seed: seed, injectedBug: injectedBug).run()
             return Outcome(
                 violation: result.violation, deliveryCount: result.answerCount, eventCount: result.eventCount)
         }

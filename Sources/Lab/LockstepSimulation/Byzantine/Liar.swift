@@ -8,10 +8,10 @@ struct Liar {
     typealias Post = [(to: Int, message: Message)]
 
     var isSilent = false
-    private let seats: [Seat]
+    private let contexts: [PartyContext]
     private let places: [Int]
     private let partyCount: Int
-    private let rules: Constitution
+    private let parameters: CommitteeParameters
     private var random: SeededRandom
     /// One in this many chances to support an honest party's vote is passed over.
     private let reticence: Int
@@ -26,11 +26,13 @@ struct Liar {
     private var positions: [Int: (view: UInt64, executed: UInt64)] = [:]
     private var ownRequests: UInt64 = 0
 
-    init(seats: [Seat], places: [Int], among partyCount: Int, _ rules: Constitution, seed: UInt64) {
-        self.seats = seats
+    init(
+        contexts: [PartyContext], places: [Int], among partyCount: Int, _ parameters: CommitteeParameters, seed: UInt64
+    ) {
+        self.contexts = contexts
         self.places = places
         self.partyCount = partyCount
-        self.rules = rules
+        self.parameters = parameters
         random = SeededRandom(seed: seed)
         lurks = seed.isMultiple(of: 3)
         reticence = random.pick([1, 2, 5, 1000, 1000])
@@ -43,8 +45,10 @@ struct Liar {
         switch message {
         case .request(let request):
             requests = requests.suffix(5) + [request]
-            let lie = (client: request.client, request: request.digest, reply: Optional([UInt8(random.pick(0...1))]))
-            if random.oneIn(3) { post += seats.flatMap { Answer.make([lie], sign: $0.sign) }.map { (-1, .answer($0)) } }
+            let lie = Reply(client: request.client, request: request.digest, body: [UInt8(random.pick(0...1))])
+            if random.oneIn(3) {
+                post += contexts.flatMap { Answer.make([lie], sign: $0.sign) }.map { (-1, .answer($0)) }
+            }
         case .proposal(let signed, let batch): batches[signed.statement.digest] = batch
         case .vote(let signed, _):
             let statement = signed.statement
@@ -53,14 +57,16 @@ struct Liar {
             let kinds = statement.kind == .prepare && random.oneIn(2) ? [.prepare, .commit] : [statement.kind]
             for kind in kinds {
                 let echo = Statement(kind, view: statement.view, sequence: statement.sequence, digest: statement.digest)
-                post += seats.map { (sender, .vote($0.sign(echo), proposal: nil)) }
+                post += contexts.map { (sender, .vote($0.sign(echo), proposal: nil)) }
             }
         case .viewChange(let change, _):
             let view = change.signed.statement.view
             if changes[view]?.contains(change) != true { changes[view, default: []].append(change) }
             if let sender { positions[sender] = (view, change.signed.statement.sequence) }
-            if lurks ? places.contains(rules.leader(of: view)) && changes[view]?.count ?? 0 >= 2 : random.oneIn(2) {
-                post += places.contains(rules.leader(of: view)) ? beginView(view) : reports(in: view)
+            let leadsView = places.contains(parameters.leader(of: view))
+            let canBeginView = leadsView && changes[view, default: []].count >= 2
+            if lurks ? canBeginView : random.oneIn(2) {
+                post += leadsView ? beginView(view) : reports(in: view)
             }
         case .status(let signed, let status): positions[signed.party] = (status.view, status.executed)
         default: break
@@ -73,14 +79,14 @@ struct Liar {
         guard !lurks, !isSilent else { return [] }
         let victim = random.pick((0..<partyCount).filter { !places.contains($0) })
         let (view, executed) = positions[victim] ?? (0, 0)
-        let seat = random.pick(seats)
+        let context = random.pick(contexts)
         switch random.pick(0...15) {
         case 0..<5: return propose(in: view, as: executed + 1, to: victim)
         case 5: return makeBatch().suffix(1).map { (victim, .request($0)) }
         case 6: return heard.isEmpty ? [] : [(victim, random.pick(heard))]
         case 7:
             let wish = Statement(.wish, view: random.pick([view + 1, view + 2, (1 << 62) - 1, .max]))
-            return [(victim, .vote(seat.sign(wish), proposal: nil))]
+            return [(victim, .vote(context.sign(wish), proposal: nil))]
         case 8, 9: return beginView(view + UInt64(random.pick(0...1)))
         case 10: return reports(in: view)
         case 11:
@@ -95,7 +101,7 @@ struct Liar {
         case 13:
             // A slander: the signatures are the liar's, under the victim's name.
             let forged = [makeBatch(), makeBatch()].map { batch in
-                let signed = seat.sign(Statement(.prepare, view: view, sequence: executed + 1, digest: batch.digest))
+                let signed = context.sign(Statement(.prepare, view: view, sequence: executed + 1, digest: batch.digest))
                 return Signed(signed.statement, party: victim, signature: signed.signature)
             }
             return (0..<partyCount).map { ($0, .evidence(Evidence(forged[0], forged[1]))) }
@@ -113,17 +119,19 @@ struct Liar {
         ownRequests += 1
         let client = random.oneIn(10) ? ByzantineSimulation.stranger : ByzantineSimulation.accomplice
         let batch =
-            requests.filter { _ in random.oneIn(2) } + [ByzantineSimulation.request(ownRequests, by: client, rules)]
+            requests.filter { _ in random.oneIn(2) } + [
+                ByzantineSimulation.request(ownRequests, by: client, parameters)
+            ]
         batches[batch.digest] = batch
         return batch
     }
 
     private mutating func propose(in view: UInt64, as sequence: UInt64, to victim: Int) -> Post {
-        let seat = places.firstIndex(of: rules.leader(of: view)).map { seats[$0] } ?? seats[0]
+        let context = places.firstIndex(of: parameters.leader(of: view)).map { contexts[$0] } ?? contexts[0]
         let former = certificates(.prepare, at: sequence).compactMap { batches[$0.statement.digest] }
         let batch = former.isEmpty || random.oneIn(2) ? makeBatch() : random.pick(former)
         let message = Message.proposal(
-            seat.sign(Statement(.proposal, view: view, sequence: sequence, digest: batch.digest)), batch)
+            context.sign(Statement(.proposal, view: view, sequence: sequence, digest: batch.digest)), batch)
         return (0..<partyCount).filter { $0 == victim || !random.oneIn(3) }.map { ($0, message) }
     }
 
@@ -131,21 +139,21 @@ struct Liar {
     private func certificates(_ kind: Statement.Kind, at sequence: UInt64) -> [Certificate] {
         votes.filter {
             $0.key.kind == kind && $0.key.sequence == sequence
-                && $0.value.count + seats.count >= rules.threshold(of: kind)
+                && $0.value.count + contexts.count >= parameters.threshold(of: kind)
         }
         .sorted { ($0.key.view, $0.key.description) < ($1.key.view, $1.key.description) }
-        .map { statement, votes in Certificate(statement, votes: votes + seats.map { $0.sign(statement) }) }
+        .map { statement, votes in Certificate(statement, votes: votes + contexts.map { $0.sign(statement) }) }
     }
 
     /// Returns a certificate with too few signatures, or with signatures that are forged.
     private mutating func fabricate(_ statement: Statement) -> Certificate {
-        let own = seats.map { $0.sign(statement) }
+        let own = contexts.map { $0.sign(statement) }
         let forged = (0..<partyCount).map { Signed(statement, party: $0, signature: own[0].signature) }
         return Certificate(statement, votes: random.oneIn(2) ? own : forged + own)
     }
 
     /// Returns a report that hides what the liar knows, shows an old or a secret certificate, or is made up.
-    private mutating func report(by seat: Seat, in view: UInt64) -> (ViewChange, Batch) {
+    private mutating func report(by context: PartyContext, in view: UInt64) -> (ViewChange, Batch) {
         let most = positions.values.map(\.executed).max() ?? 0
         var proof = random.oneIn(2) ? nil : certificates(.commit, at: most + UInt64(random.pick(0...1))).first
         if random.oneIn(3) { proof = certificates(.checkpoint, at: most).first }
@@ -159,29 +167,29 @@ struct Liar {
         let statement = Statement(
             .viewChange, view: view, sequence: executed, digest: ViewChange.digest(ofPrepared: prepared))
         return (
-            ViewChange(seat.sign(statement), proof: proof, prepared: prepared),
+            ViewChange(context.sign(statement), proof: proof, prepared: prepared),
             prepared.flatMap { batches[$0.statement.digest] } ?? []
         )
     }
 
     private mutating func reports(in view: UInt64) -> Post {
-        seats.map { seat in
-            let (change, batch) = report(by: seat, in: view)
-            return (rules.leader(of: view), .viewChange(change, batch))
+        contexts.map { context in
+            let (change, batch) = report(by: context, in: view)
+            return (parameters.leader(of: view), .viewChange(change, batch))
         }
     }
 
     /// Begins a view with the honest reports that know least, which may be too few, and proposes at once.
     private mutating func beginView(_ view: UInt64) -> Post {
-        let seat = places.firstIndex(of: rules.leader(of: view)).map { seats[$0] } ?? seats[0]
+        let context = places.firstIndex(of: parameters.leader(of: view)).map { contexts[$0] } ?? contexts[0]
         let honest = (changes[view] ?? []).sorted {
             ($0.signed.statement.sequence, $0.prepared == nil ? 0 : 1) < (
                 $1.signed.statement.sequence, $1.prepared == nil ? 0 : 1
             )
         }
-        let chosen = seats.map { report(by: $0, in: view).0 } + honest.prefix(random.pick(1...partyCount - 2))
+        let chosen = contexts.map { report(by: $0, in: view).0 } + honest.prefix(random.pick(1...partyCount - 2))
         let newView = NewView(
-            seat.sign(Statement(.newView, view: view, digest: NewView.digest(of: chosen))), changes: chosen)
+            context.sign(Statement(.newView, view: view, digest: NewView.digest(of: chosen))), changes: chosen)
         let receivers = (0..<partyCount).filter { _ in !random.oneIn(4) }
         let sequence = (positions.values.map(\.executed).min() ?? 0) + 1
         return receivers.map { ($0, .newView(newView)) } + propose(in: view, as: sequence, to: receivers.first ?? 0)

@@ -1,362 +1,215 @@
 import Lockstep
 
-/// The things that one party needs beside its ``Agreement``, and that are no part of its durable state.
-package final class Seat {
-    let rules: Constitution
-    /// The party's place in the committee.
-    let place: Int
-    package let executor: Executor
-    /// The messages that may be sent once the state that has caused them is durable.
-    package var outbox: [Outgoing] = []
-    private let signature: Cryptography.Sign
-
-    package init(_ rules: Constitution, place: Int, machine: any AgreedMachine, sign: @escaping Cryptography.Sign) {
-        self.place = place
-        executor = Executor(machine, flaw: rules.flaw)
-        self.rules = rules
-        signature = sign
-    }
-
-    package func sign(_ statement: Statement) -> Signed {
-        Signed(statement, party: place, signature: signature(rules.text(of: statement)))
-    }
-
-    func send(_ message: Message, to party: Int? = nil) { outbox.append(Outgoing(message, to: party)) }
-}
-
 /// One party's state in PBFT (Castro and Liskov, *Practical Byzantine Fault Tolerance*, 1999), with one batch in flight.
 ///
-/// The type does no input or output, and takes only messages that a ``Validator`` has accepted. It is deterministic, so that it can be the
-/// state of a replicated actor. `docs/internals/byzantine.md` has the rules.
+/// The public interface has other words for three of the paper's terms: a **party** is a replica, the **leader** is the
+/// primary, and a **proposal** is a pre-prepare message. At most f parties are faulty, and any two quorums share an
+/// honest party.
+///
+/// Begin with ``step(_:ticks:_:)``, and then read `Agreement+NormalCase.swift`, which takes one batch from its proposal
+/// to its execution. `docs/internals/byzantine.md` says why the rules are safe.
+///
+/// The type does no input or output, and takes only messages that a ``Validator`` has accepted. It is deterministic,
+/// so that it can be the state of a replicated actor.
 package struct Agreement: Codable, Sendable {
-    /// A batch with the votes for it.
-    package struct Certified: Codable, Sendable {
+    /// A batch with a certificate: the prepares or the commits of a quorum.
+    package struct CertifiedBatch: Codable, Sendable {
         package let certificate: Certificate
         package let batch: Batch
     }
 
+    /// A batch with the leader's signed statement that gives the batch its sequence number.
     struct Proposal: Codable, Sendable {
         let signed: Signed
         let batch: Batch
-        /// False if this party does not list all clients of the batch.
+        /// True if every request of the batch is from a client on this party's list of clients.
         var isListed = true
+
+        var digest: Digest { signed.statement.digest }
     }
 
+    /// The encoded state of the machine after the batch with a sequence number.
     struct Checkpoint: Codable, Sendable {
         let sequence: UInt64
         let state: [UInt8]
-        /// The weight of all batches up to the checkpoint.
+        /// The approximate bytes of all batches up to the checkpoint.
         let weight: Int
-        /// Nil until enough parties have vouched for the state.
+        /// The signatures of f + 1 parties that have the same state; nil until the checkpoint is stable.
         var certificate: Certificate?
     }
 
-    struct Report: Codable, Sendable {
+    /// A view-change message, with the batch that its sender has prepared. The batch is empty if there is none.
+    struct ViewChangeWithBatch: Codable, Sendable {
         let change: ViewChange
         let batch: Batch
     }
 
+    // MARK: - The view
+
+    /// The number of the current view, which determines the leader.
     package internal(set) var view: UInt64 = 0
-    /// The beginning of the view; nil in view 0, and until the view's leader has begun it.
+    /// The message with which the leader has begun the current view; nil in view 0, and during a view change.
     var newView: NewView?
-    /// The number of the last batch that has run.
-    package internal(set) var executed: UInt64 = 0
-    /// The proof that this batch is decided.
-    var proof: Certificate?
-    /// The decided batches up to ``executed``, from before the stable checkpoint on.
-    package internal(set) var log: [Certified] = []
-    /// This party's last checkpoint, and the last checkpoint that has a certificate.
-    var latest: Checkpoint
-    var stable: Checkpoint?
-    /// The last checkpoint, if an honest party has signed another state for it.
-    package internal(set) var divergence: UInt64?
-    /// The next batch, if this party has committed to it in some view, with the prepares of the highest such view.
-    var prepared: Certified?
-    /// The proposals of this view, by their sequence numbers.
+    /// The latest view-change message of each party: this party's own, and those for views that this party leads.
+    var viewChanges: [Int: ViewChangeWithBatch] = [:]
+    /// The batch from an earlier view that this party, as the leader, must propose before any other batch.
+    var batchToRepropose: Batch = []
+
+    // MARK: - The batch in flight
+
+    /// The proposals of the current view that this party has accepted and not executed, by sequence number.
     var proposals: [UInt64: Proposal] = [:]
-    /// The latest statement of each party in each of the ``Ballots``.
-    var ballots = Ballots()
-    /// The latest view change of each party that this party has made, or needs as a leader.
-    var reports: [Int: Report] = [:]
-    /// The batch that this party must propose first, as the leader of the view.
-    var requiredBatch: Batch = []
-    /// The requests that wait, at most one of each client, the oldest first.
-    var pending: [SignedRequest] = []
-    /// The numbers of the requests that the leader must order in time, by their clients: one batch of the oldest requests.
-    var awaited: [[UInt8]: UInt64] = [:]
-    /// The ticks since these requests were chosen, or since the view was entered.
-    var waited = 0
-    /// The last view in which all awaited requests have run.
-    var fruitfulView: UInt64 = 0
+    /// The signed statements that this party has received or sent.
+    var votes = VoteTable()
+    /// The next batch with its prepares, from the highest view in which this party has sent a commit for that batch.
+    var prepared: CertifiedBatch?
+
+    // MARK: - The executed batches
+
+    /// The sequence number of the last batch that this party has executed; 0 before the first batch.
+    package internal(set) var lastExecuted: UInt64 = 0
+    /// The certificate that proves ``lastExecuted`` to other parties: the batch's commits, or a checkpoint's votes.
+    var lastExecutedProof: Certificate?
+    /// The executed batches with their commits, in order. The log reaches back at least to ``latestCheckpoint``.
+    package internal(set) var log: [CertifiedBatch] = []
+    /// The last checkpoint that this party has taken or loaded.
+    var latestCheckpoint: Checkpoint
+    /// The last checkpoint that has a certificate. A party that is far behind gets this checkpoint.
+    var stableCheckpoint: Checkpoint?
+    /// The sequence number of a checkpoint at which an honest party had another state than this party.
+    package internal(set) var divergedAt: UInt64?
+
+    // MARK: - The requests and the view-change timer
+
+    /// The requests that are not executed yet: at most one of each client, the oldest first.
+    var pendingRequests: [SignedRequest] = []
+    /// The requests for which the view-change timer runs, as the request number of each client's key.
+    var timedRequests: [[UInt8]: UInt64] = [:]
+    /// The view-change timer: the ticks since the view has begun, or since the previous timed requests were executed.
+    var timerTicks = 0
+    /// The last view in which all timed requests were executed. The timeout doubles with each later view.
+    var lastViewWithProgress: UInt64 = 0
+
+    /// The proof of a lie, for each party that is known to have signed two contradicting statements.
     package internal(set) var evidence: [Int: Evidence] = [:]
 
-    /// Creates the state before the first batch. It keeps the first state of the machine, which a restart therefore cannot change.
+    /// The names and the order of the fields in a party's data directory.
+    private enum CodingKeys: String, CodingKey {
+        case view
+        case newView
+        case lastExecuted = "executed"
+        case lastExecutedProof = "proof"
+        case log
+        case latestCheckpoint = "latest"
+        case stableCheckpoint = "stable"
+        case divergedAt = "divergence"
+        case prepared
+        case proposals
+        case votes = "ballots"
+        case viewChanges = "reports"
+        case batchToRepropose = "requiredBatch"
+        case pendingRequests = "pending"
+        case timedRequests = "awaited"
+        case timerTicks = "waited"
+        case lastViewWithProgress = "fruitfulView"
+        case evidence
+    }
+
+    /// Creates the state before the first batch. Checkpoint 0 keeps the machine's first state, so a restart with
+    /// another first state has no effect.
     package init(_ machine: any AgreedMachine) throws {
-        latest = Checkpoint(sequence: 0, state: try Executor(machine).encoded(), weight: 0)
+        latestCheckpoint = Checkpoint(sequence: 0, state: try Executor(machine).encoded(), weight: 0)
     }
 
-    package var isActive: Bool { view == 0 || newView != nil }
+    /// The sequence number of the batch in flight.
+    var nextSequence: UInt64 { lastExecuted + 1 }
 
-    // MARK: - Events
+    /// False during a view change, until the leader's new-view message arrives. View 0 needs no such message.
+    package var isViewActive: Bool { view == 0 || newView != nil }
 
-    /// Handles some messages, and the passing of a tick.
+    // MARK: - A step
+
+    /// Records some messages, and then takes every action that the protocol allows.
     ///
+    /// The messages that this party sends in turn are added to the outbox of `context`.
+    ///
+    /// - Parameter ticks: True advances the view-change timer by one tick.
     /// - Throws: An error if the machine's state cannot be decoded. Nothing has changed then.
-    package mutating func step(_ messages: [Message], ticks: Bool, _ seat: Seat) throws {
-        try restore(seat.executor)
-        var places = Dictionary(pending.enumerated().map { ($1.client, $0) }) { first, _ in first }
-        var repeats: [SignedRequest] = []
-        for case .request(let request) in messages {
-            if request.number <= seat.executor.receipts[request.client]?.number ?? 0 {
-                repeats.append(request)
-            } else if let place = places[request.client] {
-                if request.number > pending[place].number { pending[place] = request }
-            } else {
-                places[request.client] = pending.count
-                pending.append(request)
-            }
+    package mutating func step(_ messages: [Message], ticks: Bool, _ context: PartyContext) throws {
+        try restore(context.executor)
+        receiveRequests(among: messages, context)
+        for message in messages {
+            receive(message, context)
         }
-        answer(repeats, seat)
-        chooseAwaited()
-        for message in messages { receive(message, seat) }
-        if ticks { tick(seat) }
-        while followWishes(seat) || beginView(seat) || propose(seat) || prepare(seat) || commit(seat) || decide(seat) {}
-        stabilize(seat)
+        if ticks { advanceTimer(context) }
+        while takeNextAction(context) {}
+        stabilizeCheckpoint(context)
     }
 
-    /// Brings the machine to the last batch, after a restart or a transfer of the actor's state.
-    package func restore(_ executor: Executor) throws {
-        guard executor.sequence != executed else { return }
-        try executor.load(latest.state, at: latest.sequence)
-        for decision in log.suffix(Int(executed - latest.sequence)) { executor.run(decision.batch) }
+    /// Takes the first action whose conditions are met. Returns false if the party must wait for further messages.
+    private mutating func takeNextAction(_ context: PartyContext) -> Bool {
+        joinWish(context)
+            || startViewChange(context)
+            || sendNewView(context)
+            || sendProposal(context)
+            || sendPrepare(context)
+            || sendCommit(context)
+            || executeCommittedBatch(context)
     }
 
-    private mutating func receive(_ message: Message, _ seat: Seat) {
+    private mutating func receive(_ message: Message, _ context: PartyContext) {
         switch message {
-        case .request, .answer, .status: break
-        case .proposal(let signed, let batch), .unlistedProposal(let signed, let batch):
-            note(signed, seat)
-            let sequence = signed.statement.sequence
-            guard signed.statement.view == view, sequence > executed, sequence <= executed + seat.rules.window,
-                proposals[sequence] == nil || seat.rules.flaw == .onePrepare
-            else { return }
-            let isListed = if case .proposal = message { true } else { false }
-            proposals[sequence] = Proposal(signed: signed, batch: batch, isListed: isListed)
-        case .vote(let signed, let proposal):
-            note(signed, seat)
-            if let proposal { note(proposal, seat) }
-        case .viewChange(let change, let batch):
-            let party = change.signed.party
-            let view = change.signed.statement.view
-            note(change.signed, seat)
-            guard party != seat.place, seat.rules.leader(of: view) == seat.place,
-                view > reports[party]?.change.signed.statement.view ?? 0
-            else { return }
-            reports[party] = Report(change: change, batch: batch)
-        case .newView(let newView): adopt(newView, seat)
-        case .decision(let certificate, let batch):
-            if certificate.statement.sequence == executed + 1 {
-                run(Certified(certificate: certificate, batch: batch), seat)
-            }
+        case .proposal(let signed, let batch):
+            receive(Proposal(signed: signed, batch: batch, isListed: true), context)
+        case .unlistedProposal(let signed, let batch):
+            receive(Proposal(signed: signed, batch: batch, isListed: false), context)
+        case .vote(let vote, let proposal):
+            record(vote, context)
+            if let proposal { record(proposal, context) }
+        case .decision(let commits, let batch):
+            // Another party helps this party to catch up.
+            guard commits.statement.sequence == nextSequence else { return }
+            execute(CertifiedBatch(certificate: commits, batch: batch), context)
         case .checkpoint(let certificate, let state):
-            let sequence = certificate.statement.sequence
-            // A party that cannot load the state stays behind, and signs no answer for the requests that it has missed.
-            guard sequence > executed, (try? seat.executor.load(state, at: sequence)) != nil else { return }
-            latest = Checkpoint(
-                sequence: sequence, state: state, weight: seat.executor.weight, certificate: certificate)
-            stable = latest
-            log = []
-            divergence = nil
-            advance(to: certificate, seat)
-        case .evidence(let found): if evidence[found.first.party] == nil { evidence[found.first.party] = found }
+            loadCheckpoint(state, provenBy: certificate, context)
+        case .viewChange(let change, let batch):
+            receive(ViewChangeWithBatch(change: change, batch: batch), context)
+        case .newView(let message):
+            accept(message, context)
+        case .evidence(let proof):
+            let liar = proof.first.party
+            if evidence[liar] == nil { evidence[liar] = proof }
+        case .request:
+            break  // A step receives all its requests first.
+        case .answer, .status:
+            break  // An answer is for a client, and a status changes no state.
         }
     }
 
-    /// Records a statement, and the evidence if it contradicts an earlier statement.
-    mutating func note(_ signed: Signed, _ seat: Seat) {
-        guard let former = ballots.add(signed, in: view, near: executed, within: seat.rules.window),
-            evidence[signed.party] == nil
-        else { return }
-        let found = Evidence(former, signed)
-        evidence[signed.party] = found
-        seat.send(.evidence(found))
+    // MARK: - Votes
+
+    /// Signs a vote, records it as this party's own, and sends it to all other parties.
+    ///
+    /// - Parameter proposal: The proposal that a prepare accepts. It travels with the prepare, so that the other
+    ///   parties notice a leader that has sent them a different proposal.
+    mutating func broadcastVote(_ statement: Statement, accepting proposal: Signed? = nil, _ context: PartyContext) {
+        let vote = context.sign(statement)
+        record(vote, context)
+        context.broadcast(.vote(vote, proposal: proposal))
     }
 
-    /// Signs a vote, records it, and sends it to all parties.
-    mutating func cast(_ statement: Statement, accepting proposal: Signed? = nil, _ seat: Seat) {
-        let signed = seat.sign(statement)
-        note(signed, seat)
-        seat.send(.vote(signed, proposal: proposal))
+    /// Adds a statement to ``votes``. If its signer has contradicted itself, all parties get the evidence.
+    mutating func record(_ signed: Signed, _ context: PartyContext) {
+        let contradicted = votes.add(signed, in: view, near: lastExecuted, within: context.parameters.window)
+        guard let contradicted, evidence[signed.party] == nil else { return }
+        let proof = Evidence(contradicted, signed)
+        evidence[signed.party] = proof
+        context.broadcast(.evidence(proof))
     }
 
-    // MARK: - One batch. Each step returns true if it has done something.
-
-    /// Returns true if the view's beginning allows a batch as the next one.
-    private func allows(_ digest: Digest, _ seat: Seat) -> Bool {
-        guard let newView else { return view == 0 }
-        guard executed >= newView.floor else { return seat.rules.flaw == .floor }
-        return executed > newView.floor || newView.required?.statement.digest ?? digest == digest
-            || seat.rules.flaw == .requiredBatch
-    }
-
-    private mutating func propose(_ seat: Seat) -> Bool {
-        guard seat.rules.leader(of: view) == seat.place, isActive, proposals[executed + 1] == nil else { return false }
-        var batch = oldestBatch
-        if let newView, executed == newView.floor, newView.required != nil { batch = requiredBatch }
-        guard !batch.isEmpty, case let digest = batch.digest, allows(digest, seat) else { return false }
-        let signed = seat.sign(Statement(.proposal, view: view, sequence: executed + 1, digest: digest))
-        proposals[executed + 1] = Proposal(signed: signed, batch: batch)
-        seat.send(.proposal(signed, batch))
-        return true
-    }
-
-    /// Returns this party's vote for the next batch in this view.
-    func ownVote(_ kind: Statement.Kind, _ seat: Seat) -> Signed? {
-        ballots[kind, of: seat.place, at: executed + 1].flatMap { $0.statement.view == view ? $0 : nil }
-    }
-
-    private mutating func prepare(_ seat: Seat) -> Bool {
-        guard let proposal = proposals[executed + 1]?.signed, case let digest = proposal.statement.digest,
-            allows(digest, seat)
-        else {
-            return false
-        }
-        if let own = ownVote(.prepare, seat) {
-            guard seat.rules.flaw == .onePrepare, own.statement.digest != digest else { return false }
-            ballots.remove(.prepare, of: seat.place, at: executed + 1)
-        }
-        let statement = Statement(.prepare, view: view, sequence: executed + 1, digest: digest)
-        guard proposals[executed + 1]?.isListed == true || isVouchedFor(statement, seat) else { return false }
-        cast(statement, accepting: proposal, seat)
-        return true
-    }
-
-    /// Returns true if an honest party has prepared a batch, in this view or before. So parties may change their clients one by one.
-    private func isVouchedFor(_ prepare: Statement, _ seat: Seat) -> Bool {
-        newView?.required?.statement.digest == prepare.digest
-            || seat.rules.keys.indices.count { ballots[.prepare, of: $0, at: prepare.sequence]?.statement == prepare }
-                > seat.rules.tolerance
-    }
-
-    private mutating func commit(_ seat: Seat) -> Bool {
-        guard let own = ownVote(.prepare, seat)?.statement, ownVote(.commit, seat) == nil,
-            let batch = proposals[executed + 1]?.batch,
-            let certificate = ballots.certificate(for: own, by: seat.rules)
-        else { return false }
-        prepared = Certified(certificate: certificate, batch: batch)
-        cast(Statement(.commit, view: view, sequence: executed + 1, digest: own.digest), seat)
-        return true
-    }
-
-    /// Runs the next batch, if this party has it, and a quorum has committed to it in any view.
-    private mutating func decide(_ seat: Seat) -> Bool {
-        let next = executed + 1
-        let known = [
-            proposals[next].map { ($0.signed.statement.digest, $0.batch) },
-            prepared.map { ($0.certificate.statement.digest, $0.batch) },
-        ]
-        let commits = seat.rules.keys.indices.compactMap { ballots[.commit, of: $0, at: next]?.statement }
-        // A liar may have kept the last commits to itself, and show them only in its view change.
-        let proofs = (newView?.changes ?? []).compactMap(\.proof).filter {
-            $0.statement.kind == .commit && $0.statement.sequence == next
-        }
-        for certificate in proofs + commits.compactMap({ ballots.certificate(for: $0, by: seat.rules) }) {
-            guard let batch = known.compactMap(\.self).first(where: { $0.0 == certificate.statement.digest })?.1 else {
-                continue
-            }
-            run(Certified(certificate: certificate, batch: batch), seat)
-            return true
-        }
-        return false
-    }
-
-    private mutating func run(_ decision: Certified, _ seat: Seat) {
-        for answer in Answer.make(seat.executor.run(decision.batch), sign: seat.sign) { seat.send(.answer(answer)) }
-        log.append(decision)
-        // A client's next request has taken the place of the request that has run, and must not stay ahead of other clients.
-        let served = Set(decision.batch.map(\.client))
-        pending = pending.filter { !served.contains($0.client) } + pending.filter { served.contains($0.client) }
-        advance(to: decision.certificate, seat)
-        // A machine that cannot be encoded keeps its whole log.
-        guard isCheckpointDue(seat), let state = try? seat.executor.encoded() else {
-            return
-        }
-        latest = Checkpoint(sequence: executed, state: state, weight: seat.executor.weight)
-        cast(Statement(.checkpoint, sequence: executed, digest: Executor.digest(ofState: state)), seat)
-    }
-
-    /// A large machine has its checkpoints less often, so that their cost for each request stays the same. The spacing is a power of two,
-    /// so that parties keep choosing the same batches even if the sizes of their states have differed.
-    private func isCheckpointDue(_ seat: Seat) -> Bool {
-        let bits = Int.bitWidth - (latest.state.count / 8).leadingZeroBitCount
-        return executed.isMultiple(of: seat.rules.checkpointInterval)
-            && seat.executor.weight >> bits > latest.weight >> bits
-    }
-
-    private mutating func advance(to certificate: Certificate, _ seat: Seat) {
-        executed = certificate.statement.sequence
-        proof = certificate
-        prepared = nil
-        proposals = proposals.filter { [executed] in $0.key > executed }
-        ballots.forget(before: executed, within: seat.rules.window)
-        pending.removeAll { $0.number <= seat.executor.receipts[$0.client]?.number ?? 0 }
-        guard !awaited.isEmpty else { return }
-        awaited = awaited.filter { $0.value > seat.executor.receipts[$0.key]?.number ?? 0 }
-        if awaited.isEmpty, isActive {
-            waited = 0
-            fruitfulView = view
-        }
-        chooseAwaited()
-    }
-
-    /// The oldest requests that fit into one batch.
-    private var oldestBatch: Batch {
-        var bytes = 0
-        return Array(
-            pending.prefix(Constitution.batchCountMax).prefix {
-                bytes += $0.byteCount
-                return bytes <= Constitution.batchBytesMax
-            })
-    }
-
-    private mutating func chooseAwaited() {
-        if awaited.isEmpty { awaited = oldestBatch.reduce(into: [:]) { $0[$1.client] = $1.number } }
-    }
-
-    /// Answers again the requests that are the last of their clients to have run.
-    private func answer(_ requests: [SignedRequest], _ seat: Seat) {
-        let replies = requests.compactMap { request in
-            seat.executor.receipts[request.client].flatMap {
-                $0.number == request.number ? (request.client, $0.request, $0.reply) : nil
-            }
-        }
-        for answer in Answer.make(replies, sign: seat.sign) { seat.send(.answer(answer)) }
-    }
-
-    /// Frees the log before a checkpoint that an honest party has confirmed or denied. One interval stays, for parties that are a little behind.
-    private mutating func stabilize(_ seat: Seat) {
-        guard latest.certificate == nil, let own = ballots[.checkpoint, of: seat.place, at: 0]?.statement,
-            own.sequence == latest.sequence
-        else { return }
-        let others = seat.rules.keys.indices.compactMap { ballots[.checkpoint, of: $0, at: 0]?.statement }
-        if let certificate = ballots.certificate(for: own, by: seat.rules) {
-            latest.certificate = certificate
-            stable = latest
-            divergence = nil
-        } else if divergence != own.sequence,
-            others.count(where: { $0.sequence == own.sequence && $0 != own }) > seat.rules.tolerance
-        {
-            stable = nil
-            divergence = own.sequence
-        } else {
-            return
-        }
-        log = log.suffix(Int(executed - latest.sequence + seat.rules.checkpointInterval))
-    }
-
-    /// Forgets this party's votes, as a party without a disk would. Only the simulator calls it.
+    /// Forgets this party's votes, as a party without a disk would. Only the simulator calls this method.
     package mutating func forgetVotes() {
-        ballots = Ballots()
+        votes = VoteTable()
         proposals = [:]
         prepared = nil
     }

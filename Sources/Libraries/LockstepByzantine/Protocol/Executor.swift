@@ -2,7 +2,7 @@ import Lockstep
 
 /// A party's running copy of the machine, with the last reply to each client. It is a cache: the party's log can always rebuild it.
 package final class Executor {
-    /// The last request of a client that has run.
+    /// The last request of a client that was executed.
     @Wire
     struct Receipt: Codable {
         let number: UInt64
@@ -10,6 +10,7 @@ package final class Executor {
         let reply: [UInt8]?
     }
 
+    /// The contents of a checkpoint.
     @Wire
     struct State: Codable {
         let machine: [UInt8]
@@ -17,19 +18,20 @@ package final class Executor {
         let weight: Int
     }
 
-    /// The number of the last batch that has run; nil until a state is loaded.
+    /// The number of the last batch that was executed; nil until a state is loaded.
     private(set) var sequence: UInt64?
-    /// The weight of all batches that have run.
+    /// The approximate bytes of all executed batches.
     private(set) var weight = 0
-    private(set) var receipts: [[UInt8]: Receipt] = [:]
+    private var receipts: [[UInt8]: Receipt] = [:]
     package private(set) var machine: any AgreedMachine
-    private let flaw: ByzantineFlaw?
+    private let injectedBug: ByzantineBug?
 
-    package init(_ machine: any AgreedMachine, flaw: ByzantineFlaw? = nil) {
+    package init(_ machine: any AgreedMachine, injectedBug: ByzantineBug? = nil) {
         self.machine = machine
-        self.flaw = flaw
+        self.injectedBug = injectedBug
     }
 
+    /// Returns the hash that the parties sign for a checkpoint.
     package static func digest(ofState state: [UInt8]) -> Digest { Cryptography.hash([8], state) }
 
     /// Returns the encoded state, which is equal on all parties.
@@ -46,17 +48,31 @@ package final class Executor {
         self.sequence = sequence
     }
 
-    /// Runs the next batch, and returns the replies to those of its requests that had not run before.
+    /// Returns true if a client's request with this number, or a later request of that client, has been executed.
+    func hasExecuted(_ number: UInt64, of client: [UInt8]) -> Bool {
+        let lastNumber = receipts[client]?.number ?? 0
+        return number <= lastNumber
+    }
+
+    /// Returns the reply to a request; nil unless the request is the last of its client to have been executed.
+    func cachedReply(to request: SignedRequest) -> Reply? {
+        guard let receipt = receipts[request.client], receipt.number == request.number else { return nil }
+        return Reply(client: request.client, request: receipt.request, body: receipt.reply)
+    }
+
+    /// Applies the next batch to the machine, and returns the replies. A request that was executed before is skipped.
     @discardableResult
-    func run(_ batch: Batch) -> [(client: [UInt8], request: Digest, reply: [UInt8]?)] {
+    func execute(_ batch: Batch) -> [Reply] {
         sequence? += 1
         weight += batch.weight
-        return batch.compactMap { request in
-            guard request.number > receipts[request.client]?.number ?? 0 || flaw == .runOnce else { return nil }
-            let receipt = Receipt(number: request.number, request: request.digest, reply: machine.run(request))
-            receipts[request.client] = receipt
-            return (request.client, receipt.request, receipt.reply)
+        var replies: [Reply] = []
+        for request in batch {
+            if hasExecuted(request.number, of: request.client), injectedBug != .runOnce { continue }
+            let reply = Reply(client: request.client, request: request.digest, body: machine.execute(request))
+            receipts[request.client] = Receipt(number: request.number, request: reply.request, reply: reply.body)
+            replies.append(reply)
         }
+        return replies
     }
 }
 
@@ -65,11 +81,12 @@ extension AgreedMachine {
 
     func decoding(_ bytes: [UInt8]) throws -> Self { try WireReader.value(in: bytes) }
 
-    fileprivate mutating func run(_ request: SignedRequest) -> [UInt8]? {
+    /// Applies a request, and returns the encoded reply; nil if the request or the reply has no valid encoding.
+    fileprivate mutating func execute(_ request: SignedRequest) -> [UInt8]? {
         // The client gets `undecodable` for nil. An error's text could differ between parties, so the answer leaves it out.
         guard let decoded: Request = try? WireReader.value(in: request.body),
             let reply = try? WireWriter.bytes(of: apply(decoded, from: PublicKey(bytes: request.client)))
         else { return nil }
-        return reply.count <= Constitution.bodyBytesMax ? reply : nil
+        return reply.count <= CommitteeParameters.bodyBytesMax ? reply : nil
     }
 }

@@ -10,10 +10,10 @@ package struct Tally {
         self.request = request
     }
 
-    /// Records a valid answer. Returns true if its reply counts.
-    package mutating func add(_ answer: Answer, by rules: Constitution) -> Bool {
+    /// Records a valid answer. Returns true if f + 1 parties have now signed its reply.
+    package mutating func add(_ answer: Answer, _ parameters: CommitteeParameters) -> Bool {
         guard answer.request == digest, replies[answer.signed.party] == nil else { return false }
         replies[answer.signed.party] = .some(answer.reply)
-        return replies.values.count { $0 == answer.reply } >= rules.threshold(of: .result)
+        return replies.values.count { $0 == answer.reply } >= parameters.threshold(of: .result)
     }
 }

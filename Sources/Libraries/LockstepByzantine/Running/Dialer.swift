@@ -11,20 +11,21 @@ final class Dialer {
     var onOpen: (Dialer) -> Void = { _ in }
     private let place: Int
     private let addresses: [NodeAddress]
-    private let rules: Constitution
+    private let parameters: CommitteeParameters
     private let loop: any EventLoop
     private let receive: (Message) -> Void
     private var link: (connection: Connection, challenge: [UInt8]?, provenKeys: Set<PublicKey>)?
     private var attempts = 0
-    private var (isDialing, isClosed) = (false, false)
+    private var isDialing = false
+    private var isClosed = false
 
     init(
-        to place: Int, of committee: Committee, _ rules: Constitution, on loop: any EventLoop,
+        to place: Int, of committee: Committee, _ parameters: CommitteeParameters, on loop: any EventLoop,
         receive: @escaping (Message) -> Void
     ) {
         addresses = committee.parties[place].addresses
         self.place = place
-        self.rules = rules
+        self.parameters = parameters
         self.loop = loop
         self.receive = receive
     }
@@ -35,7 +36,7 @@ final class Dialer {
     /// Proves a key to the party, unless that has been done on the present connection.
     func prove(_ key: PrivateKey) {
         guard let challenge = link?.challenge, link?.provenKeys.contains(key.publicKey) == false else { return }
-        let signature = Cryptography.signing(with: key)(rules.hello(to: place, answering: challenge))
+        let signature = Cryptography.signing(with: key)(parameters.hello(to: place, answering: challenge))
         if connection?.send([Frame.hello(key: key.publicKey.bytes, signature: signature).bytes]) == true {
             link?.provenKeys.insert(key.publicKey)
         }

@@ -3,10 +3,15 @@ import Lockstep
 /// The unit of a connection with a party's port.
 @Wire
 enum Frame: Codable, Sendable {
-    /// The size of the largest frame from a stranger, from or to a client, and from a party.
-    static let (strangerBytesMax, clientBytesMax, partyBytesMax) = (1024, Constitution.bodyBytesMax + 4096, 2 << 20)
-    /// The size of the largest state that a party takes from another party.
+    /// The size of the largest frame from a caller that has proven no key. A hello needs about 100 bytes.
+    static let unauthenticatedBytesMax = 1024
+    /// The size of the largest frame from or to a client: a request or a reply, with its signature and its Merkle path.
+    static let clientBytesMax = CommitteeParameters.bodyBytesMax + 4096
+    /// The size of the largest frame from a party: a full batch or a part of a state, with its certificates.
+    static let partyBytesMax = 2 << 20
+    /// The size of the largest state that a party takes from another party, which it must collect in memory unchecked.
     static let stateBytesMax = 128 << 20
+    /// The size of one part of a state, which fits into a frame from a party.
     private static let partBytes = 1 << 20
 
     /// The random number of a connection. The listening node repeats it as a sign of life.
@@ -31,7 +36,7 @@ enum Frame: Codable, Sendable {
     var bytes: [UInt8] { (try? WireWriter.bytes(of: self)) ?? [] }
 }
 
-extension Constitution {
+extension CommitteeParameters {
     /// Returns the text that a caller signs. It names the listening party, so that a liar cannot pass on another party's challenge.
     func hello(to place: Int, answering challenge: [UInt8]) -> [UInt8] {
         text(of: Statement(.hello, sequence: UInt64(place), digest: Cryptography.hash([9], challenge)))

@@ -1,6 +1,6 @@
 /// The valid messages that wait to be logged.
 struct Inbox {
-    /// The most bytes of each party, and of all clients together.
+    /// The most bytes of each party, and of all clients together. A flood from one party so leaves room for the others.
     private static let bytesMax = 16 << 20
 
     private(set) var messages: [Message] = []
@@ -15,7 +15,7 @@ struct Inbox {
     func wants(_ message: Message, from party: Int?) -> Bool {
         guard bytes[party, default: 0] < Self.bytesMax else { return false }
         return switch message {
-        case .request(let request): request.number > numbers[request.client] ?? 0
+        case .request(let request): request.number > numbers[request.client, default: 0]
         case .decision(let certificate, _), .checkpoint(let certificate, _): certificate.statement.sequence > reach
         default: true
         }
@@ -58,7 +58,7 @@ extension Message {
             .decision(_, let batch):
             batch.weight
         case .checkpoint(_, let state): state.count
-        case .newView(let newView): 1024 * newView.changes.count
+        case .newView(let newView): Certificate.approximateBytes * newView.changes.count
         case .answer, .vote, .evidence, .status: 256
         }
     }

@@ -8,9 +8,9 @@ enum RequestNumbers {
     private static let state = Mutex((last: UInt64(0), busy: Set<[UInt8]>()))
 
     /// Returns the number of a request: the microseconds of the wall clock, and always more than the last number.
-    static func begin(for client: [UInt8], in rules: Constitution) throws -> UInt64 {
+    static func begin(for client: [UInt8], in parameters: CommitteeParameters) throws -> UInt64 {
         try state.withLock { state in
-            guard state.busy.insert(rules.domain + client).inserted else {
+            guard state.busy.insert(parameters.domain + client).inserted else {
                 throw ByzantineError(
                     .notSent, "The key has another request under way. Wait for its reply, or use another key.")
             }
@@ -19,8 +19,8 @@ enum RequestNumbers {
         }
     }
 
-    static func end(for client: [UInt8], in rules: Constitution) {
-        state.withLock { _ = $0.busy.remove(rules.domain + client) }
+    static func end(for client: [UInt8], in parameters: CommitteeParameters) {
+        state.withLock { _ = $0.busy.remove(parameters.domain + client) }
     }
 }
 
@@ -46,7 +46,7 @@ final class OpenCalls {
     private static let closed = ByzantineError(.closed, "The client is closed. Create a new client.")
 
     private let committee: Committee
-    private let rules: Constitution
+    private let parameters: CommitteeParameters
     private let validator: Validator
     private var dialers: [Dialer] = []
     /// The calls, by the keys of their clients.
@@ -55,11 +55,11 @@ final class OpenCalls {
     private var timer: RepeatedTask?
 
     init(_ committee: Committee, on loop: any EventLoop) {
-        rules = Constitution(committee)
+        parameters = CommitteeParameters(committee)
         self.committee = committee
-        validator = Validator(rules)
+        validator = Validator(parameters)
         dialers = committee.parties.indices.map { place in
-            let dialer = Dialer(to: place, of: committee, rules, on: loop) { [weak self] message in
+            let dialer = Dialer(to: place, of: committee, parameters, on: loop) { [weak self] message in
                 if case .answer(let answer) = message { self?.receive(answer) }
             }
             dialer.onOpen = { [weak self] dialer in
@@ -87,7 +87,7 @@ final class OpenCalls {
 
     private func receive(_ answer: Answer) {
         guard calls[answer.client]?.tally.digest == answer.request, validator.accepts(.answer(answer)),
-            calls[answer.client]?.tally.add(answer, by: rules) == true
+            calls[answer.client]?.tally.add(answer, parameters) == true
         else { return }
         calls.removeValue(forKey: answer.client)?.promise.succeed(answer.reply)
     }
@@ -110,13 +110,13 @@ final class OpenCalls {
     private func timeout(of call: Call) -> ByzantineError {
         let absent = zip(committee.parties, dialers).filter { $1.connection == nil }.map(\.0.name)
         let cause =
-            absent.count > rules.tolerance
+            absent.count > parameters.tolerance
             ? "The parties \(absent.joined(separator: ", ")) cannot be reached. Start them, or repair the network."
             : "Check that the parties reach each other and have this committee, and that no process with a later clock has used the key."
         return ByzantineError(
             .timedOut,
             """
-            \(call.tally.replies.count) parties have answered by the deadline, and \(rules.tolerance + 1) equal answers are needed. The request \
+            \(call.tally.replies.count) parties have answered by the deadline, and \(parameters.tolerance + 1) equal answers are needed. The request \
             may have run. \(cause)
             """)
     }

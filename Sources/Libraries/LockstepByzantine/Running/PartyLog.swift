@@ -34,46 +34,47 @@ distributed actor PartyLog {
     /// The committee and the party. A log does not load with other keys.
     private let committeeAndKey: [UInt8]
     private var agreement: Agreement
-    @Local private let seat: Seat
+    @Local private let context: PartyContext
 
-    init(_ agreement: Agreement, _ seat: sending Seat, actorSystem: LockstepSystem) {
+    init(_ agreement: Agreement, _ context: sending PartyContext, actorSystem: LockstepSystem) {
         self.actorSystem = actorSystem
         self.agreement = agreement
-        committeeAndKey = seat.rules.domain + [UInt8(seat.place)]
-        self.seat = seat
+        committeeAndKey = context.parameters.domain + [UInt8(context.index)]
+        self.context = context
     }
 
     /// Returns the number of the last batch that has run.
     distributed func receive(_ messages: [Message], ticks: Bool) throws -> UInt64 {
-        try agreement.step(messages, ticks: ticks, seat)
-        if !seat.outbox.isEmpty { publish(exchange(&seat.outbox, with: [])) }
-        return agreement.executed
+        try agreement.step(messages, ticks: ticks, context)
+        if !context.outbox.isEmpty { publish(exchange(&context.outbox, with: [])) }
+        return agreement.lastExecuted
     }
 
     /// Returns this party's status, and the messages that other parties lack.
     @Query
     distributed func round(for needs: [Need], after executed: UInt64) -> Round {
-        let repairs = needs.flatMap { need in
-            let messages = agreement.repair(for: need.party, with: need.status, seat)
-            let takesAll = need.takesLarge || messages.bulk <= RepairPace.smallBytesMax
+        let retransmissions = needs.flatMap { need in
+            let messages = agreement.retransmissions(to: need.party, with: need.status, context)
+            let takesAll = need.takesLarge || messages.bulk <= RetransmissionPacer.smallBytesMax
             return messages.filter { takesAll || !$0.isBulky }.map { Outgoing($0, to: need.party) }
         }
         return Round(
-            outgoing: [Outgoing(agreement.status(after: executed, seat))] + repairs, executed: agreement.executed,
-            needsTick: agreement.needsTicks(seat))
+            outgoing: [Outgoing(agreement.status(after: executed, context))] + retransmissions,
+            executed: agreement.lastExecuted,
+            needsTick: agreement.needsTicks(context))
     }
 
     @Query
     distributed func summary() -> Summary {
         Summary(
-            view: agreement.view, executed: agreement.executed,
-            hasDiverged: agreement.divergence != nil, checkpointBytes: agreement.latest.state.count,
+            view: agreement.view, executed: agreement.lastExecuted,
+            hasDiverged: agreement.divergedAt != nil, checkpointBytes: agreement.latestCheckpoint.state.count,
             evidence: agreement.evidence.sorted { $0.key < $1.key }.map(\.value))
     }
 
     @Query
     distributed func encodedMachine() throws -> [UInt8] {
-        try agreement.restore(seat.executor)
-        return try seat.executor.machine.encoded()
+        try agreement.restore(context.executor)
+        return try context.executor.machine.encoded()
     }
 }

@@ -5,6 +5,7 @@ import Synchronization
 
 /// The tasks that move messages between a node's ``Gateway`` and its party's actor.
 final class PartyWork: Sendable {
+    /// The interval at which a party sends its status, and retries after an error.
     private static let tick = Duration.milliseconds(100)
 
     private let committee: Committee
@@ -48,7 +49,7 @@ final class PartyWork: Sendable {
     }
 
     /// True on the one node of the party that sends its votes, and counts its ticks.
-    private var speaks: Bool { log.group.members.first?.name == node.configuration.name }
+    private var isSender: Bool { log.group.members.first?.name == node.configuration.name }
 
     /// A node that is cut off from its own cluster falls silent, so that callers go to another node of the party.
     private var hasQuorum: Bool { node.timeSinceLeaseExpired < .seconds(1) }
@@ -59,7 +60,12 @@ final class PartyWork: Sendable {
 
     /// Calls fail while the party's own cluster changes or recovers. The protocol repairs the messages that are lost by that.
     private func repeatAfterErrors(_ body: () async throws -> Void) async {
-        repeat { try? await body() } while (try? await Task.sleep(for: Self.tick)) != nil
+        repeat {
+            // The next attempt makes up for a failed call.
+            try? await body()
+            // The sleep throws only if the task is cancelled, which ends the loop.
+            try? await Task.sleep(for: Self.tick)
+        } while !Task.isCancelled
     }
 
     /// Logs all messages that have arrived during the last update in one further update.
@@ -84,23 +90,24 @@ final class PartyWork: Sendable {
 
     private func sendChanges() async throws {
         for try await case .change(let outgoing, _) in log.group.changes {
-            gateway.eventLoop.execute { [gateway, speaks] in gateway.value.send(outgoing, reachesParties: speaks) }
+            gateway.eventLoop.execute { [gateway, isSender] in gateway.value.send(outgoing, reachesParties: isSender) }
         }
     }
 
     private func keepTime() async throws {
         var executed = UInt64(0)
         var waited = Duration.zero
+        let timerTick = leaderTimeout / CommitteeParameters.defaultViewChangeTimeoutTicks
         while hasQuorum {
             let round = try await log.reading(.local).round(
                 for: onGateway { [executed] in $0.takeNeeds(behind: executed) }, after: executed)
             try await onGateway { $0.send(round) }
             executed = round.executed
-            waited = waited + Self.tick
+            waited += Self.tick
             // The timeout sets the pace of the ticks, and not their number, so that a replay does not depend on it.
-            if waited >= leaderTimeout / Constitution.usualPatience {
-                waited -= leaderTimeout / Constitution.usualPatience
-                if round.needsTick, speaks {
+            if waited >= timerTick {
+                waited -= timerTick
+                if round.needsTick, isSender {
                     isTickDue.store(true, ordering: .relaxed)
                     waker.yield()
                 }
