@@ -2,12 +2,15 @@ import Glibc
 import Lockstep
 import LockstepLog
 import Logging
-import Synchronization
 
 /// A copy of a cluster's durable groups in another region. `lockstep mirror` is its command.
 package struct Mirror: Sendable {
-    /// The file with which a promotion asks a running mirror for its directory.
-    static let requestFile = "promotion-request"
+    /// The interval at which a running mirror looks whether it has news for its operator, in nanoseconds.
+    private static let statusInterval = 10 * Timing.tick
+    /// The lag from which a running mirror says that it is behind. It is well above the lag of a short stall.
+    private static let behindLag = 30 * Timing.tick
+    /// The pause between two looks at a promotion. It is longer than the promotion's pause between two tries of the lock.
+    private static let reopenPauseMicroseconds: UInt32 = 20_000
 
     let path: String
     /// The means to reach the primary cluster. Without seeds, those of the last run are used.
@@ -19,6 +22,11 @@ package struct Mirror: Sendable {
         self.configuration = configuration
         self.logger = logger
     }
+
+    /// The file with which a promotion asks a running mirror for its directory.
+    var promotionRequestPath: String { "\(path)/promotion-request" }
+
+    private var isPromotionRequested: Bool { access(promotionRequestPath, F_OK) == 0 }
 
     /// Returns the name of the cluster that a directory belongs to; nil if the directory is missing or empty.
     ///
@@ -35,10 +43,11 @@ package struct Mirror: Sendable {
         try await runBlocking(named: "lockstep-mirror") { isCancelled in
             var directory: MirrorDirectory? = try MirrorDirectory(at: path, cluster: configuration.cluster)
             while directory != nil {
+                // No reference may outlive this call, because a promotion needs the directory's lock.
                 try directory.take().map { try follow(into: $0, replacing: replaced, until: isCancelled, say) }
                 guard !isCancelled() else { return }
                 say("The mirror pauses for a promotion.")
-                directory = try reopen(until: isCancelled)
+                directory = try reopenAfterPromotion(until: isCancelled)
             }
             if !isCancelled() { say("The mirror is promoted, and follows no more.") }
         }
@@ -52,44 +61,55 @@ package struct Mirror: Sendable {
         try directory.checkIsNotReplaced()
         if let replaced, replaced != directory.record.id { directory.record.replaced.insert(replaced) }
         let (follower, finder) = try makeFollower(directory, scrubs: true)
-        unlink("\(path)/\(Self.requestFile)")
-        var said = String?.none
-        var lookAt = now() + 10 * Pace.tick
-        while !isCancelled(), access("\(path)/\(Self.requestFile)", F_OK) != 0 {
-            try follower.turn()
-            if let error = finder.mistake { throw error }
-            guard case let lag = follower.lag, now() >= lookAt || said == nil && lag.nanoseconds != nil else {
-                continue
+        unlink(promotionRequestPath)
+
+        var lastSentence: String?
+        var nextStatusAt = now() + Self.statusInterval
+        while !isCancelled(), !isPromotionRequested {
+            try follower.turn(clock: now)
+            try finder.checkIsNotRefused()
+
+            let hasFirstCut = lastSentence == nil && follower.lagMeter.covered != nil
+            guard hasFirstCut || now() >= nextStatusAt else { continue }
+            nextStatusAt = now() + Self.statusInterval
+            for damage in follower.damage {
+                say("\(damage) The mirror fetches the group again.")
             }
-            lookAt = now() + 10 * Pace.tick
-            for damage in follower.damage { say("\(damage) The mirror fetches the group again.") }
-            let sentence =
-                lag.nanoseconds ?? .max < 30 * Pace.tick
-                ? "The mirror \(directory.record.id) follows \"\(configuration.cluster)\" (process \(getpid()))."
-                : "The mirror is behind. \(follower.obstacle ?? "It catches up.")"
-            if exchange(&said, with: sentence) != sentence { say(sentence) }
+            let sentence = describe(follower)
+            if sentence != lastSentence { say(sentence) }
+            lastSentence = sentence
         }
-        follower.noteCompleteness()
+        follower.recordTimeOfCut()
         try directory.flush()
     }
 
-    /// Waits until a promotion has ended. Returns the directory if it is still a mirror.
-    private func reopen(until isCancelled: () -> Bool) throws -> MirrorDirectory? {
+    private func describe(_ follower: Follower) -> String {
+        guard follower.lag(at: now()).isBelow(Self.behindLag) else {
+            return "The mirror is behind. \(follower.obstacle ?? "It catches up.")"
+        }
+        return "The mirror \(follower.directory.record.id) follows \"\(configuration.cluster)\" (process \(getpid()))."
+    }
+
+    /// Waits until a promotion has ended. Returns the directory if the promotion has failed, so that it is still a mirror.
+    private func reopenAfterPromotion(until isCancelled: () -> Bool) throws -> MirrorDirectory? {
         // The promotion removes its request when it has the lock. A promotion that was killed does not.
-        let patience = now() + Pace.silenceMax
+        let requestDeadline = now() + Timing.silenceMax
         while !isCancelled() {
-            usleep(20_000)
-            guard access("\(path)/\(Self.requestFile)", F_OK) != 0 || now() > patience else { continue }
-            // The promotion holds the lock until it has ended.
+            usleep(Self.reopenPauseMicroseconds)
+            if isPromotionRequested, now() <= requestDeadline { continue }
+            // The promotion holds the lock until it has ended, so an error means to wait. The lock is released at once.
             guard (try? LocalDisk(path).lock()) != nil else { continue }
             guard try MirrorDirectory.owner(of: LocalDisk(path))?.node == MirrorDirectory.ownerName else { return nil }
-            do { return try MirrorDirectory(at: path, cluster: configuration.cluster) } catch LogError.locked {
+            do {
+                return try MirrorDirectory(at: path, cluster: configuration.cluster)
+            } catch LogError.locked {
                 // Another promotion has taken the lock meanwhile.
             }
         }
         return nil
     }
 
+    /// Returns a follower for a directory, and the client from which the follower learns the members of the cluster.
     func makeFollower(_ directory: MirrorDirectory, scrubs: Bool) throws -> (Follower, MemberFinder) {
         var configuration = configuration
         if configuration.seeds.isEmpty { configuration.seeds = directory.record.seeds }
@@ -102,48 +122,5 @@ package struct Mirror: Sendable {
             configuration, betweenHosts: !configuration.seeds.isEmpty, logger: logger)
         let finder = MemberFinder(configuration, logger: logger)
         return (try Follower(directory, Channels(credentials), scrubs: scrubs) { finder.members }, finder)
-    }
-}
-
-/// Knows the members of the primary cluster, as a client of that cluster.
-final class MemberFinder {
-    private final class Connection: Sendable { let outcome = Mutex<Result<Client, LockstepError>?>(nil) }
-
-    private let connection = Connection()
-    private let task: Task<Void, Never>
-
-    init(_ configuration: ClientConfiguration, logger: Logger) {
-        task = Task { [connection] in
-            while !Task.isCancelled {
-                do {
-                    let client = try await Client.connect(configuration, logger: logger)
-                    return connection.outcome.withLock { $0 = .success(client) }
-                } catch let error as LockstepError where error.code != .joinTimedOut {
-                    return connection.outcome.withLock { $0 = .failure(error) }
-                } catch {
-                    // The mirror waits for its cluster for any time, and a cancellation ends the loop.
-                }
-            }
-        }
-    }
-
-    deinit { task.cancel() }
-
-    /// The members; none before the client has connected. ``mistake`` has the error of a connection that has failed.
-    var members: [View.Member] { connection.outcome.withLock { try? $0?.get() }?.members ?? [] }
-
-    /// The reason why the cluster will never accept this client, such as a wrong key.
-    var mistake: LockstepError? {
-        connection.outcome.withLock { if case .failure(let error)? = $0 { error } else { nil } }
-    }
-}
-
-extension MirrorDirectory {
-    func checkIsNotReplaced() throws {
-        guard record.isReplaced else { return }
-        throw LockstepError(
-            .invalidConfiguration,
-            "Another mirror has replaced \"\(store.disk.path)\", so this directory can neither follow nor be promoted. Use that mirror."
-        )
     }
 }

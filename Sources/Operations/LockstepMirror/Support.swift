@@ -9,8 +9,12 @@ func runBlocking<Value: Sendable>(
 ) async throws -> Value {
     let isCancelled = Atomic(false)
     let work: @Sendable () -> Result<Value, any Error> = {
-        Result { try body { isCancelled.load(ordering: .relaxed) } }.mapError {
-            ($0 as? LogError).map(LockstepError.init) ?? $0
+        do {
+            return .success(try body { isCancelled.load(ordering: .relaxed) })
+        } catch let error as LogError {
+            return .failure(LockstepError(error))
+        } catch {
+            return .failure(error)
         }
     }
     return try await withTaskCancellationHandler {
@@ -27,4 +31,9 @@ extension ChannelCredentials {
             name: configuration.name, cluster: configuration.cluster, key: configuration.key,
             security: betweenHosts ? configuration.security : nil, logger: logger)
     }
+}
+
+extension Manifest {
+    /// Returns the record of a node, a mirror or a witness; nil if the directory has none.
+    func record<Record: Decodable>() throws -> Record? { try mirroring.map { try WireReader.value(in: $0) } }
 }

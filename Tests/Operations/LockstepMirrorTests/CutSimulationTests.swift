@@ -5,8 +5,8 @@ import Testing
 
 /// Runs the real ``CutFinder`` behind groups that call each other under wrong clocks, while entries and answers arrive late.
 private struct Simulation {
-    /// A rule that a test takes out, to see that the checks notice.
-    enum Flaw: CaseIterable { case timeIsNotCarried, baseAfterReading, endOfStaleReplica, groupIsLeftOut }
+    /// A bug that a test injects, to see that the checks notice.
+    enum Bug: CaseIterable { case timeIsNotCarried, baseAfterReading, endOfStaleReplica, groupIsLeftOut }
 
     private struct Entry {
         let time: Int64
@@ -26,20 +26,20 @@ private struct Simulation {
     }
 
     private var random: SeededRandom
-    private let flaw: Flaw?
+    private let injectedBug: Bug?
     private var finder: CutFinder
     private var groups: [Group]
     private var rounds: [(base: [String: UInt64], ends: [String: UInt64])] = []
     private var clock: Int64 = 100
     private(set) var violation: String?
 
-    init(seed: UInt64, flaw: Flaw? = nil) {
+    init(seed: UInt64, injectedBug: Bug? = nil) {
         var random = SeededRandom(seed: seed)
         finder = CutFinder(timesMax: random.pick([4, 1000]))
         groups = Array(repeating: Group(), count: random.pick(2...4))
         self.random = random
-        self.flaw = flaw
-        for group in groups.indices { finder.begin("\(group)", at: 0, time: 0, cut: 0, least: 0) }
+        self.injectedBug = injectedBug
+        for group in groups.indices { finder.begin("\(group)", at: 0, time: 0, cut: 0, leastCut: 0) }
     }
 
     mutating func run() {
@@ -68,7 +68,7 @@ private struct Simulation {
         var time = max(clock + Int64(random.pick(-20...20)), groups[group].time(at: groups[group].log.count))
         let source = random.pick(0...groups.count - 1)
         let cause = groups[source].committed > 0 ? (source, groups[source].committed) : nil
-        if let cause, flaw != .timeIsNotCarried { time = max(time, groups[source].time(at: cause.1)) }
+        if let cause, injectedBug != .timeIsNotCarried { time = max(time, groups[source].time(at: cause.1)) }
         groups[group].log.append(Entry(time: time, cause: cause))
     }
 
@@ -78,7 +78,7 @@ private struct Simulation {
         groups[group].shipped = index
         groups[group].loading = index
         rounds = []
-        finder.begin("\(group)", at: UInt64(index), time: groups[group].time(at: index), cut: 0, least: .max)
+        finder.begin("\(group)", at: UInt64(index), time: groups[group].time(at: index), cut: 0, leastCut: nil)
     }
 
     private mutating func step(_ group: Int) {
@@ -112,10 +112,10 @@ private struct Simulation {
     private mutating func answer(for group: Int) {
         guard let place = rounds.firstIndex(where: { $0.ends["\(group)"] == nil }) else { return }
         rounds[place].ends["\(group)"] = UInt64(
-            flaw == .endOfStaleReplica ? groups[group].shipped : groups[group].log.count)
-        guard rounds[place].ends.count >= groups.count - (flaw == .groupIsLeftOut ? 1 : 0) else { return }
+            injectedBug == .endOfStaleReplica ? groups[group].shipped : groups[group].log.count)
+        guard rounds[place].ends.count >= groups.count - (injectedBug == .groupIsLeftOut ? 1 : 0) else { return }
         let (base, ends) = rounds.remove(at: place)
-        finder.add(CutFinder.Probe(base: flaw == .baseAfterReading ? finder.received : base, ends: ends))
+        finder.add(CutFinder.Probe(base: injectedBug == .baseAfterReading ? finder.received : base, ends: ends))
     }
 }
 
@@ -133,7 +133,7 @@ struct CutSimulationTests {
     @Test("After a deletion the cut stays until it can pass all that had happened before")
     func deletion() {
         var finder = CutFinder()
-        for group in ["kept", "deleted"] { finder.begin(group, at: 1, time: 1, cut: 1, least: 0) }
+        for group in ["kept", "deleted"] { finder.begin(group, at: 1, time: 1, cut: 1, leastCut: 0) }
         finder.remove("deleted")
         for index: UInt64 in 2...4 {
             finder.add(CutFinder.Probe(base: finder.received, ends: ["kept": 4]))
@@ -144,11 +144,11 @@ struct CutSimulationTests {
         #expect(finder.advance() == ["kept": 4] && !finder.awaitsDeletion)
     }
 
-    @Test("Without one of the rules, some entry lacks its cause", arguments: Simulation.Flaw.allCases)
-    fileprivate func eachRuleIsNeeded(flaw: Simulation.Flaw) {
+    @Test("Without one of the rules, some entry lacks its cause", arguments: Simulation.Bug.allCases)
+    fileprivate func eachRuleIsNeeded(injectedBug: Simulation.Bug) {
         #expect(
             (0..<2000 as Range<UInt64>).contains { seed in
-                var simulation = Simulation(seed: seed, flaw: flaw)
+                var simulation = Simulation(seed: seed, injectedBug: injectedBug)
                 simulation.run()
                 return simulation.violation == "an entry lacks its cause"
             })

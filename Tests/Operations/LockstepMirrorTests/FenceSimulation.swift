@@ -14,8 +14,8 @@ import Testing
 /// The nodes run the real `FenceKeeper`, `MirrorFeed` and `WitnessCaller`, the mirror the real `Follower`, the promotion the real
 /// `LeaseRevoker`, and the witness the real `WitnessState`. The simulation computes no lease: it only reads the nodes' fences.
 final class FenceSimulation {
-    /// A rule that the surroundings of the real code break.
-    enum Flaw: CaseIterable {
+    /// A bug that the simulation injects into the surroundings of the real code.
+    enum Bug: CaseIterable {
         case leaseFromReceipt, noWait, revocationInMemory, grantsForgotten, mirrorRunsOn, fenceForgotten, clockTooSlow
     }
 
@@ -36,7 +36,7 @@ final class FenceSimulation {
     ]
 
     private var random: SeededRandom
-    private let flaw: Flaw?
+    private let injectedBug: Bug?
     private let network: RegionNetwork
     private let disk: SimulatedDisk
     private var hosts: [Host] = []
@@ -49,13 +49,13 @@ final class FenceSimulation {
     /// The average number of steps between two restarts of a node. Some faults need restarts, and others need old leases.
     private let stepsPerRestart: Int
 
-    static func run(seed: UInt64, flaw: Flaw? = nil) throws -> Outcome {
+    static func run(seed: UInt64, injectedBug: Bug? = nil) throws -> Outcome {
         defer { lockstep_simulate_time(0) }
-        return try FenceSimulation(seed: seed, flaw: flaw).run()
+        return try FenceSimulation(seed: seed, injectedBug: injectedBug).run()
     }
 
-    private init(seed: UInt64, flaw: Flaw?) throws {
-        self.flaw = flaw
+    private init(seed: UInt64, injectedBug: Bug?) throws {
+        self.injectedBug = injectedBug
         random = SeededRandom(seed: seed)
         stepsPerRestart = seed.isMultiple(of: 2) ? 8 : 200
         network = try RegionNetwork()
@@ -86,7 +86,7 @@ final class FenceSimulation {
     /// Returns the nodes that the promotion tells the operator to end by hand; nil if the witness cannot be reached.
     private func promote() throws -> Set<String>? {
         isPromoting = true
-        if flaw != .mirrorRunsOn { follower = nil }
+        if injectedBug != .mirrorRunsOn { follower = nil }
         let directory = try follower?.logs.directory ?? MirrorDirectory(on: disk, cluster: nil)
         let wait: () -> Void = {
             do { try self.stepWithFaults() } catch { Issue.record(error) }
@@ -100,7 +100,7 @@ final class FenceSimulation {
             },
             pause: { _ in wait() })
         do {
-            try revoker.endLeases(promotions: 0, until: { flaw == .noWait }, { _ in })
+            try revoker.endLeases(promotions: 0, until: { injectedBug == .noWait }, { _ in })
         } catch let error as LockstepError where error.code == .timedOut {
             return nil
         }
@@ -110,7 +110,7 @@ final class FenceSimulation {
     // MARK: - The processes
 
     /// The time on the nodes' clocks, which are as slow as the protocol allows.
-    private var nodeTime: Int64 { flaw == .clockTooSlow ? network.time / 2 : network.time * 10 / 11 }
+    private var nodeTime: Int64 { injectedBug == .clockTooSlow ? network.time / 2 : network.time * 10 / 11 }
 
     private func serves(_ host: Host) -> Bool { nodeTime < host.node.fenceEnd }
 
@@ -118,7 +118,7 @@ final class FenceSimulation {
         lockstep_simulate_time(nodeTime)
         lastIncarnation += 1
         let node = FencedNode(manifest, policy: random.pick(Self.policies), incarnation: lastIncarnation)
-        let keeper = try FenceKeeper(node)
+        let keeper = try FenceKeeper(node, at: nodeTime)
         let listener = RegionNetwork.Endpoint(on: node.name, of: network, listeningAt: lastIncarnation)
         var caller: WitnessCaller?
         if case .witness(let address) = node.policy {
@@ -145,7 +145,7 @@ final class FenceSimulation {
             try host.caller?.turn()
         }
         lockstep_simulate_time(network.time)
-        try follower?.turn()
+        try follower?.turn { network.time }
         for case (let channel, .message(let piece, _)) in witnessChannels.takeEvents(waitingUntil: nil) {
             let link = witnessLinks[channel] ?? Link(channel, of: witnessChannels)
             witnessLinks[channel] = link
@@ -156,7 +156,7 @@ final class FenceSimulation {
     private func answer(_ request: WitnessRequest) -> WitnessAnswer {
         let answer = witness.answer(request, at: network.time)
         // A node counts a lease from its receipt if the time of the request is in the future.
-        if case .grant = answer, flaw == .leaseFromReceipt { return .grant(.max) }
+        if case .grant = answer, injectedBug == .leaseFromReceipt { return .grant(.max) }
         return answer
     }
 
@@ -172,7 +172,7 @@ final class FenceSimulation {
         if random.oneIn(30) { hosts[index].pausedUntil = faultEnd }
         if random.oneIn(stepsPerRestart) {
             var manifest = hosts[index].node.manifest
-            if flaw == .fenceForgotten { manifest.mirroring = nil }
+            if injectedBug == .fenceForgotten { manifest.mirroring = nil }
             hosts[index] = try startNode(with: manifest)
         }
         if random.oneIn(30), !isPromoting { try startMirror() }
@@ -184,8 +184,8 @@ final class FenceSimulation {
         for link in witnessLinks.values { link.close() }
         witnessLinks = [:]
         witness = WitnessState(
-            flaw == .revocationInMemory ? .init() : witness.record,
-            at: flaw == .grantsForgotten ? network.time - Pace.grantTerm : network.time)
+            injectedBug == .revocationInMemory ? .init() : witness.record,
+            at: injectedBug == .grantsForgotten ? network.time - Timing.grantTerm : network.time)
     }
 }
 

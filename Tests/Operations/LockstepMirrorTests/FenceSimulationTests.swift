@@ -16,10 +16,10 @@ struct FenceSimulationTests {
         #expect(promoted > 200, "A run whose promotion is refused proves nothing.")
     }
 
-    @Test("Without one of the rules, both regions serve", arguments: FenceSimulation.Flaw.allCases)
-    func eachRuleIsNeeded(flaw: FenceSimulation.Flaw) throws {
+    @Test("Without one of the rules, both regions serve", arguments: FenceSimulation.Bug.allCases)
+    func eachRuleIsNeeded(injectedBug: FenceSimulation.Bug) throws {
         let seed = try (0..<3000 as Range<UInt64>).first {
-            try FenceSimulation.run(seed: $0, flaw: flaw) == .splitBrain
+            try FenceSimulation.run(seed: $0, injectedBug: injectedBug) == .splitBrain
         }
         let failing = try #require(seed)
         #expect(try FenceSimulation.run(seed: failing) != .splitBrain)

@@ -52,9 +52,9 @@ struct MirrorTests {
             let kept = try await runBlocking(named: "promotion") {
                 [mirror = regions.mirror(), path = regions.path("mirror")] isCancelled in
                 let (follower, finder) = try mirror.makeFollower(MirrorDirectory(at: path, cluster: nil), scrubs: false)
-                follower.pauses = true
-                while follower.drained == nil, !isCancelled() { try follower.turn() }
-                let hasEnded = try follower.drained.map(follower.supersede) == true
+                follower.phase = .pausing
+                while follower.finalReading == nil, !isCancelled() { try follower.turn(clock: now) }
+                let hasEnded = try follower.finalReading.map { try follower.supersede(after: $0, clock: now) } == true
                 nonisolated(unsafe) let objects = (follower, finder)
                 return { @Sendable in withExtendedLifetime(objects) { hasEnded } }
             }

@@ -12,11 +12,12 @@ import Testing
 
 @Replicated
 distributed actor Journal {
-    private var (count, last) = (0, [UInt8]())
+    private var count = 0
+    private var last: [UInt8] = []
 
     @discardableResult
     distributed func add(_ bytes: [UInt8]) -> Int {
-        count = count + 1
+        count += 1
         last = bytes
         return count
     }
@@ -124,7 +125,8 @@ final class Regions {
 
     func startWitness() async throws {
         let witness = try await Witness(in: path("witness"), at: "127.0.0.1:0", client, logger: Self.logger)
-        (policy, self.witness) = (.witness(witness.address), Task { try await witness.run() })
+        policy = .witness(witness.address)
+        self.witness = Task { try await witness.run() }
     }
 
     func stopWitness() async {

@@ -21,7 +21,7 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     /// True if no message waits for room.
     var hasRoom: Bool { unsent.isEmpty && channels.hasRoom(channel) }
 
-    var isSilent: Bool { now() - heardAt > Pace.silenceMax }
+    var isSilent: Bool { now() - heardAt > Timing.silenceMax }
 
     /// Ends the connection. Its event follows.
     func close() { channels.close(channel) }

@@ -3,49 +3,63 @@ import LockstepLog
 import Logging
 import Synchronization
 
-/// The record that a node's data directory keeps of its mirror.
-struct NodeRecord: Codable, Sendable, Equatable {
-    /// The only mirror whose leases count. A second mirror would go on granting leases after the first was promoted.
-    var mirror: UInt64?
-    var replaced: Set<UInt64> = []
-    var session: UInt64 = 0
-    /// True during a planned promotion.
-    var isPaused = false
-    /// The highest number of promotions among the groups that the directory has had.
-    var promotions = 0
-    /// The fence that the mirror knows of. A promotion relies on it, so no other fence counts until the mirror has heard of that fence.
-    var policy: MirrorPolicy?
-    /// The time up to which the mirror had all updates when its connection ended, in nanoseconds since 1970.
-    var mirroredUntil: Int64?
-}
-
-/// Opens and closes a node's fence by the leases that the node holds. Any thread may use it.
+/// Opens and closes a node's **fence** by the leases that the node holds. The node serves its durable groups only while
+/// the fence is open, so the node has stopped serving when a promotion has waited for the end of all leases.
+///
+/// Any thread may use the keeper. All times are nanoseconds of the node's monotonic clock, and the callers read them.
 final class FenceKeeper: Sendable {
-    /// The time for which calls wait for the first lease, before the node refuses them.
-    private static let firstPatience = 2 * Pace.leaseTerm
+    /// The time after a start for which calls wait for the first lease, before the node refuses them. A node that starts
+    /// together with its mirror then fails no call.
+    private static let firstLeaseTimeout = 2 * Timing.leaseTerm
+
+    /// A process that grants leases.
+    enum Grantor {
+        case mirror
+        case witness
+    }
+
+    private enum FenceState {
+        /// The node serves until its lease ends.
+        case open(until: Int64)
+        /// The node has just started, and calls wait.
+        case awaitingFirstLease
+        /// Calls are refused, because the node's last lease ended at this time.
+        case expired(at: Int64)
+        /// Calls are refused, because the mirror is being promoted, or has been.
+        case closedForPromotion
+    }
+
+    /// The end of a lease that was never granted.
+    private static let noLease = Int64.min
 
     private struct State {
         var record: NodeRecord
-        var mirrorLeaseEnd = Int64.min
-        var witnessLeaseEnd = Int64.min
+        var mirrorLeaseEnd = FenceKeeper.noLease
+        var witnessLeaseEnd = FenceKeeper.noLease
         var isSuperseded = false
+        /// The latest time that any caller has given. A thread that was delayed must not turn the clock back.
+        var time: Int64
+        /// The error with which the node refuses calls at present.
         var refusal: LockstepError?
     }
 
     private let node: any PrimaryNode
-    private let startedAt = now()
+    private let startedAt: Int64
     private let state: Mutex<State>
 
-    init(_ node: any PrimaryNode) throws {
+    init(_ node: any PrimaryNode, at time: Int64) throws {
         self.node = node
-        state = Mutex(State(record: try node.manifest.record() ?? NodeRecord()))
-        refresh()
+        startedAt = time
+        state = Mutex(State(record: try node.manifest.record() ?? NodeRecord(), time: time))
+        updateFence(at: time)
     }
+
+    // MARK: - The record
 
     var record: NodeRecord { state.withLock(\.record) }
 
-    /// Changes the record, and blocks until it is durable.
-    func change(_ body: (inout NodeRecord) -> Void) throws {
+    /// Changes the record, and blocks until the change is durable.
+    func changeRecord(at time: Int64, _ body: (inout NodeRecord) -> Void) throws {
         let isChanged = state.withLock { state in
             let former = state.record
             body(&state.record)
@@ -54,13 +68,15 @@ final class FenceKeeper: Sendable {
         guard isChanged else { return }
         // The encoding cannot fail, because a record consists of numbers and strings.
         try node.change { $0.mirroring = try? WireWriter.bytes(of: self.record) }
-        refresh()
+        updateFence(at: time)
     }
 
-    /// Records a fence that is safe whether or not the mirror hears of this node's present fence. Only the next grant tells which
-    /// fence the mirror knows, and the node may restart with its former fence before that grant.
-    func prepareToAnnounceFence() throws {
-        try change { record in
+    /// Records a policy that is safe whether or not the mirror hears of this node's configured policy.
+    ///
+    /// Only the next grant shows which policy the mirror knows, and the node may restart with its former policy before
+    /// that grant. So the recorded policy must be at least as strict as both.
+    func prepareToAnnouncePolicy(at time: Int64) throws {
+        try changeRecord(at: time) { record in
             if record.policy == nil || record.policy == .noFence {
                 record.policy = node.policy
             } else if node.policy != record.policy, node.policy != .noFence {
@@ -69,54 +85,93 @@ final class FenceKeeper: Sendable {
         }
     }
 
-    /// Notes the grant of a request that was sent at a time.
-    func noteGrant(askedAt time: Int64, byWitness: Bool) {
-        let end = min(time, now()) + Pace.leaseTerm
+    // MARK: - The leases
+
+    /// Extends a lease. The lease counts from the node's request, so a grant that was delayed does not last longer.
+    func noteGrant(from grantor: Grantor, askedAt: Int64, at time: Int64) {
+        let end = min(askedAt, time) + Timing.leaseTerm
         state.withLock { state in
-            if byWitness {
-                state.witnessLeaseEnd = max(state.witnessLeaseEnd, end)
-            } else {
-                state.mirrorLeaseEnd = max(state.mirrorLeaseEnd, end)
+            switch grantor {
+            case .mirror: state.mirrorLeaseEnd = max(state.mirrorLeaseEnd, end)
+            case .witness: state.witnessLeaseEnd = max(state.witnessLeaseEnd, end)
             }
         }
-        refresh()
+        updateFence(at: time)
     }
 
     /// Closes the fence for good, and blocks until the data directory says so.
-    func supersede() throws {
+    func supersede(at time: Int64) throws {
         state.withLock { $0.isSuperseded = true }
-        refresh()
+        updateFence(at: time)
         try node.change { $0.isSuperseded = true }
     }
 
-    /// Applies the leases and the time to the fence.
-    func refresh() {
+    /// Fills in the fields of a status that describe the fence.
+    func describe(in status: inout MirrorStatus, at time: Int64) {
         state.withLock { state in
-            let isStopped = state.record.isPaused || state.isSuperseded
-            let isFenceKnown = [nil, .noFence, node.policy].contains(state.record.policy)
-            let ownEnd = node.policy == .noFence ? .max : state.witnessLeaseEnd
-            let leaseEnd = max(state.mirrorLeaseEnd, isFenceKnown ? ownEnd : .min)
-            let isPatient = leaseEnd == .min && now() < startedAt + Self.firstPatience
-            let end = isStopped ? .min : leaseEnd
-            let refusal =
-                isStopped
-                ? .isPromoting : now() < end || isPatient ? nil : noLease(state.record, isFenceKnown: isFenceKnown)
-            node.setFence(until: end, refusal: refusal)
-            guard exchange(&state.refusal, with: refusal)?.message != refusal?.message else { return }
-            guard let refusal else { return node.logger.notice("this node serves its durable groups again") }
-            node.logger.error(
-                "this node refuses the calls of durable groups", metadata: ["reason": "\(refusal.message)"])
+            status.refusal = state.refusal?.message
+            status.hearsWitness = time < state.witnessLeaseEnd
         }
     }
 
-    func describe(in status: inout MirrorStatus) {
-        (status.refusal, status.hearsWitness) = state.withLock { ($0.refusal?.message, now() < $0.witnessLeaseEnd) }
+    // MARK: - The fence
+
+    /// Tells the node until when it may serve, and with which error it refuses calls.
+    func updateFence(at time: Int64) {
+        state.withLock { state in
+            state.time = max(state.time, time)
+            switch fenceState(in: state) {
+            case .open(let end):
+                setFence(until: end, refusal: nil, &state)
+            case .awaitingFirstLease:
+                setFence(until: Self.noLease, refusal: nil, &state)
+            case .expired(let end):
+                setFence(until: end, refusal: noLeaseError(state.record), &state)
+            case .closedForPromotion:
+                setFence(until: Self.noLease, refusal: .isPromoting, &state)
+            }
+        }
     }
 
-    private func noLease(_ record: NodeRecord, isFenceKnown: Bool) -> LockstepError {
-        let grantors = node.policy == .stopWithMirror || !isFenceKnown ? "its mirror" : "its mirror or its witness"
+    private func fenceState(in state: State) -> FenceState {
+        if state.record.isPaused || state.isSuperseded { return .closedForPromotion }
+        let end = leaseEnd(in: state)
+        if state.time < end { return .open(until: end) }
+        let hasJustStarted = state.time < startedAt + Self.firstLeaseTimeout
+        return end == Self.noLease && hasJustStarted ? .awaitingFirstLease : .expired(at: end)
+    }
+
+    /// Returns the time until which the node may serve. The mirror's lease counts under every policy.
+    private func leaseEnd(in state: State) -> Int64 {
+        guard mayUseConfiguredPolicy(state.record) else { return state.mirrorLeaseEnd }
+        if node.policy == .noFence { return .max }
+        return max(state.mirrorLeaseEnd, state.witnessLeaseEnd)
+    }
+
+    /// Returns false if a promotion would rely on another fence than the fence in this node's configuration.
+    private func mayUseConfiguredPolicy(_ record: NodeRecord) -> Bool {
+        guard let known = record.policy else { return true }
+        return known == .noFence || known == node.policy
+    }
+
+    private func setFence(until end: Int64, refusal: LockstepError?, _ state: inout State) {
+        node.setFence(until: end, refusal: refusal)
+        let hasChanged = state.refusal?.message != refusal?.message
+        state.refusal = refusal
+        guard hasChanged else { return }
+        if let refusal {
+            node.logger.error(
+                "this node refuses the calls of durable groups", metadata: ["reason": "\(refusal.message)"])
+        } else {
+            node.logger.notice("this node serves its durable groups again")
+        }
+    }
+
+    private func noLeaseError(_ record: NodeRecord) -> LockstepError {
+        let isPolicyInUse = mayUseConfiguredPolicy(record)
+        let grantors = node.policy == .stopWithMirror || !isPolicyInUse ? "its mirror" : "its mirror or its witness"
         let advice =
-            if !isFenceKnown {
+            if !isPolicyInUse {
                 "The fence `\(node.policy)` counts only when the mirror has heard of it. Start `lockstep mirror run`, or set the former fence."
             } else if record.mirror == nil, node.policy == .stopWithMirror {
                 "No mirror has followed this node yet. Start `lockstep mirror run`, or choose another fence."

@@ -4,53 +4,58 @@ import LockstepLog
 import Logging
 import Synchronization
 
-/// The loop with which a member accepts its mirror, reports to it, and sends it the logs.
+/// The loop with which a member of the primary cluster serves its mirror: the counterpart of the mirror's ``Follower``.
+///
+/// The feed accepts the mirror, answers its polls with reports, sends it the logs, and asks it for leases.
 final class MirrorFeed {
+    private typealias MirrorLink = Link<MirrorMessage, MemberMessage>
+
     /// The state that other threads read or write.
     final class Shared: Sendable {
-        struct Contact {
-            var isConnected = false
-            /// The last lag that the mirror has reported, with the time and the size of the node's log at that moment.
-            var lag = Lag()
-            var time = now()
-            var bytesWritten = 0
-
-            var lagNanoseconds: Int64 { (lag.nanoseconds ?? 0) + now() - time }
-        }
-
-        let contact = Mutex(Contact())
-        /// The survey that the pollers have finished.
-        fileprivate let survey = Mutex<MirroredNode.Survey??>(nil)
+        let contact = Mutex(MirrorContact())
+        /// The outcome of the survey that the pollers have finished, until the feed takes it.
+        fileprivate let surveyOutcome = Mutex<SurveyOutcome?>(nil)
     }
 
+    /// The outcome of a **survey**, in which the node's pollers read the ends of their logs.
+    fileprivate enum SurveyOutcome {
+        case current(MirroredNode.Survey)
+        /// The node may have been left out of its cluster, and so knows nothing for sure.
+        case outdated
+    }
+
+    /// The connection with a mirror that this member has accepted.
     private final class Connection {
-        let link: Link<MirrorMessage, MemberMessage>
+        let link: MirrorLink
         let greeting: Greeting
         let shipper: LogShipper
-        var leaseLink: Link<MirrorMessage, MemberMessage>?
-        /// The latest poll that has no survey yet.
-        var round: UInt64?
-        var standings: [String: Standing] = [:]
-        var deleted: Set<DeletedHistory> = []
-        var askAt: Int64 = 0
+        var leaseLink: MirrorLink?
+        var nextLeaseRequestAt: Int64 = 0
+        /// The number of the latest poll for which no survey has begun.
+        var unansweredRound: UInt64?
+        /// The state that the reports so far have told the mirror. The next report has only the changes.
+        var reportedGroups: [String: LogStatus] = [:]
+        var reportedDeletions: Set<DeletedHistory> = []
 
-        init(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting, _ node: any PrimaryNode) {
+        init(_ link: MirrorLink, _ greeting: Greeting, _ node: any PrimaryNode) {
             self.link = link
             self.greeting = greeting
             shipper = LogShipper(node)
         }
+
+        var links: [MirrorLink] { [link, leaseLink].compactMap(\.self) }
     }
 
     let channels: any Transport
     let shared = Shared()
     private let node: any PrimaryNode
     private let keeper: FenceKeeper
-    /// The connections that have not been welcomed.
-    private var strangers: [UInt64: Link<MirrorMessage, MemberMessage>] = [:]
+    /// The links whose greeting has not been accepted, by channel.
+    private var unacceptedLinks: [UInt64: MirrorLink] = [:]
     private var mirror: Connection?
-    /// The poll for which the pollers are reading the logs.
-    private var surveying: (connection: Connection, report: Report)?
-    private var tickAt: Int64 = 0
+    /// The report for which a survey is under way, and the connection on which the report will be sent.
+    private var unfinishedReport: (report: Report, connection: Connection)?
+    private var nextTickAt: Int64 = 0
     private var hasMoreToSend = false
 
     init(_ node: any PrimaryNode, _ keeper: FenceKeeper, _ channels: any Transport) {
@@ -62,202 +67,278 @@ final class MirrorFeed {
         shared.contact.withLock { $0.lag.nanoseconds = lag }
     }
 
+    // MARK: - One turn
+
+    /// Waits for messages for one tick at most, handles them, and sends the mirror one batch.
     func turn() throws {
-        for (channel, event) in channels.takeEvents(waitingUntil: hasMoreToSend ? 0 : tickAt) {
+        for (channel, event) in channels.takeEvents(waitingUntil: hasMoreToSend ? 0 : nextTickAt) {
             switch event {
             case .opened: break
             case .message(let piece, _): try receive(piece, on: channel)
-            case .closed:
-                strangers[channel] = nil
-                if channel == mirror?.leaseLink?.channel { mirror?.leaseLink = nil }
-                guard channel == mirror?.link.channel else { break }
-                mirror.take()?.leaseLink?.close()
-                shared.contact.withLock { $0.isConnected = false }
-                try recordLag()
-                node.logger.warning("the connection with the mirror has ended")
+            case .closed: try handleClosing(of: channel)
             }
         }
-        if now() >= tickAt { try tick() }
-        if let survey = shared.survey.withLock({ $0.take() }), let (connection, report) = surveying.take() {
-            finish(report, with: survey, for: connection)
-        }
-        beginSurvey()
-        mirror?.link.flush()
-        let batch = mirror.flatMap { $0.link.hasRoom ? $0.shipper.nextBatch() : nil } ?? []
-        mirror?.link.send(batch)
-        hasMoreToSend = !batch.isEmpty && mirror?.link.hasRoom == true
+        if now() >= nextTickAt { try tick() }
+        sendReportIfSurveyed()
+        beginSurveyIfPolled()
+        sendNextBatch()
     }
 
-    /// Writes down how far the mirror is, unless an earlier time is on record.
-    private func recordLag() throws {
-        let lag = shared.contact.withLock { $0.lagNanoseconds }
-        try keeper.change {
-            if $0.mirror != nil { $0.mirroredUntil = $0.mirroredUntil ?? lockstep_realtime_ns() - lag }
-        }
+    private func handleClosing(of channel: UInt64) throws {
+        unacceptedLinks[channel] = nil
+        guard let mirror else { return }
+        if channel == mirror.leaseLink?.channel { mirror.leaseLink = nil }
+        guard channel == mirror.link.channel else { return }
+
+        mirror.leaseLink?.close()
+        self.mirror = nil
+        shared.contact.withLock { $0.isConnected = false }
+        try recordLag()
+        node.logger.warning("the connection with the mirror has ended")
     }
 
     private func tick() throws {
-        tickAt = now() + Pace.tick
-        keeper.refresh()
-        if shared.contact.withLock({ $0.lagNanoseconds }) > Pace.leaseTerm { try recordLag() }
-        for link in Array(strangers.values) + [mirror?.link, mirror?.leaseLink].compactMap(\.self) where link.isSilent {
+        nextTickAt = now() + Timing.tick
+        keeper.updateFence(at: now())
+        if lagNanoseconds > Timing.leaseTerm { try recordLag() }
+
+        let acceptedLinks = mirror?.links ?? []
+        for link in Array(unacceptedLinks.values) + acceptedLinks where link.isSilent {
             link.close()
         }
-        guard let mirror, let link = mirror.leaseLink, now() >= mirror.askAt else { return }
-        mirror.askAt = now() + Pace.renewal
+        requestLeaseIfDue()
+    }
+
+    private func requestLeaseIfDue() {
+        guard let mirror, let link = mirror.leaseLink, now() >= mirror.nextLeaseRequestAt else { return }
+        mirror.nextLeaseRequestAt = now() + Timing.leaseRenewal
         link.send([.askLease(now())])
     }
 
-    // MARK: - Receiving
+    private func sendNextBatch() {
+        hasMoreToSend = false
+        guard let mirror else { return }
+        mirror.link.flush()
+        guard mirror.link.hasRoom else { return }
+        let batch = mirror.shipper.nextBatch()
+        mirror.link.send(batch)
+        hasMoreToSend = !batch.isEmpty && mirror.link.hasRoom
+    }
+
+    private var lagNanoseconds: Int64 { shared.contact.withLock { $0.lagNanoseconds(at: now()) } }
+
+    /// Writes down up to which time the mirror has all updates, unless an earlier time is on record.
+    private func recordLag() throws {
+        let lag = lagNanoseconds
+        try keeper.changeRecord(at: now()) { record in
+            guard record.mirror != nil, record.mirroredUntil == nil else { return }
+            record.mirroredUntil = lockstep_realtime_ns() - lag
+        }
+    }
+
+    // MARK: - Accepting a mirror
 
     private func receive(_ piece: [UInt8], on channel: UInt64) throws {
-        if let mirror, let link = [mirror.link, mirror.leaseLink].first(where: { $0?.channel == channel }) ?? nil {
-            for message in link.receive(piece) { try receive(message, from: mirror) }
+        if let mirror, let link = mirror.links.first(where: { $0.channel == channel }) {
+            for message in link.receive(piece) {
+                try receive(message, from: mirror)
+            }
             return
         }
-        let link = strangers[channel] ?? Link(channel, of: channels)
-        strangers[channel] = link
+        let link = unacceptedLinks[channel] ?? Link(channel, of: channels)
+        unacceptedLinks[channel] = link
         switch link.receive(piece).first {
-        case .hello(let greeting): try admit(link, greeting)
-        case .helloForLeases(let greeting):
-            guard let mirror, greeting.mirror == mirror.greeting.mirror, greeting.session == mirror.greeting.session
-            else { return link.close() }
-            exchange(&mirror.leaseLink, with: link)?.close()
-            strangers[channel] = nil
-            mirror.askAt = 0
-            tickAt = 0
+        case .hello(let greeting): try accept(link, greeting)
+        case .helloForLeases(let greeting): acceptForLeases(link, greeting)
         default: break
         }
     }
 
-    private func admit(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting) throws {
+    private func accept(_ link: MirrorLink, _ greeting: Greeting) throws {
         let record = keeper.record
-        let name = node.configuration.name
-        if let known = record.mirror, known != greeting.mirror, !greeting.replaced.contains(known) {
-            let isReplaced = record.replaced.contains(greeting.mirror)
-            let advice =
-                isReplaced
-                ? "That mirror has replaced this one. Remove this directory."
-                : "A cluster has one mirror. If that mirror is lost, and will never run or be promoted, add `--replace \(known)`."
-            return link.send([
-                .refusal("The node \"\(name)\" has the mirror \(known). \(advice)", isReplaced: isReplaced)
-            ])
+        if let refusal = refusal(of: greeting, record) {
+            link.send([refusal])
+            return
         }
-        guard record.mirror != greeting.mirror || greeting.session >= record.session else {
-            let sentence =
-                "The node \"\(name)\" has served a later copy of this mirror. Use that copy, or begin a new mirror."
-            return link.send([.refusal(sentence, isReplaced: false)])
+        // A node without a mirror is bound only by its first grant. The other members may still refuse this mirror, or the
+        // mirror may have another history.
+        let isBound = record.mirror != nil
+        if isBound {
+            try bind(to: greeting) { $0.isPaused = false }
+            try keeper.prepareToAnnouncePolicy(at: now())
         }
-        // A node without a mirror records none yet, because the other members may refuse this one, or it may have another history.
-        if record.mirror != nil {
-            try bind(to: greeting, isPaused: false)
-            try keeper.prepareToAnnounceFence()
+        for former in mirror?.links ?? [] {
+            former.close()
         }
-        for former in [mirror?.link, mirror?.leaseLink] { former?.close() }
-        strangers[link.channel] = nil
+        unacceptedLinks[link.channel] = nil
         mirror = Connection(link, greeting, node)
-        link.send([.welcome(node.policy, promotions: record.promotions, isBound: record.mirror != nil)])
+        link.send([.welcome(node.policy, promotions: record.promotions, isBound: isBound)])
         shared.contact.withLock { $0.isConnected = true }
         node.logger.notice("the mirror has connected", metadata: ["mirror": "\(greeting.mirror)"])
     }
 
-    /// Records that this node has a mirror, and accepts no other.
-    private func bind(to greeting: Greeting, isPaused: Bool? = nil, policy: MirrorPolicy? = nil) throws {
-        try keeper.change { record in
+    /// Returns the message that turns a mirror away; nil if this node may serve the mirror.
+    private func refusal(of greeting: Greeting, _ record: NodeRecord) -> MemberMessage? {
+        guard let known = record.mirror else { return nil }
+        let name = node.configuration.name
+        if known == greeting.mirror {
+            if greeting.session >= record.session { return nil }
+            return .refusal(
+                "The node \"\(name)\" has served a later copy of this mirror. Use that copy, or begin a new mirror.",
+                isReplaced: false)
+        }
+        if greeting.replaced.contains(known) { return nil }
+        let isReplaced = record.replaced.contains(greeting.mirror)
+        let advice =
+            isReplaced
+            ? "That mirror has replaced this one. Remove this directory."
+            : "A cluster has one mirror. If that mirror is lost, and will never run or be promoted, add `--replace \(known)`."
+        return .refusal("The node \"\(name)\" has the mirror \(known). \(advice)", isReplaced: isReplaced)
+    }
+
+    /// Accepts a lease link, if it is from the same process as the accepted main link.
+    private func acceptForLeases(_ link: MirrorLink, _ greeting: Greeting) {
+        guard let mirror, greeting.mirror == mirror.greeting.mirror, greeting.session == mirror.greeting.session else {
+            link.close()
+            return
+        }
+        mirror.leaseLink?.close()
+        mirror.leaseLink = link
+        unacceptedLinks[link.channel] = nil
+        // The first request for a lease leaves in this turn.
+        mirror.nextLeaseRequestAt = 0
+        nextTickAt = 0
+    }
+
+    /// Records on disk that this node accepts no other mirror, together with a further change of the record.
+    private func bind(to greeting: Greeting, and change: (inout NodeRecord) -> Void) throws {
+        try keeper.changeRecord(at: now()) { record in
+            // A new mirror knows nothing of the fence that the former mirror knew.
             if record.mirror != greeting.mirror { record.policy = nil }
             record.mirror = greeting.mirror
             record.session = greeting.session
-            (record.isPaused, record.policy) = (isPaused ?? record.isPaused, policy ?? record.policy)
             record.replaced.formUnion(greeting.replaced)
             record.promotions = max(record.promotions, greeting.promotions)
+            change(&record)
         }
     }
 
+    // MARK: - The messages of an accepted mirror
+
     private func receive(_ message: MirrorMessage, from mirror: Connection) throws {
         switch message {
-        case .hello, .helloForLeases: mirror.link.close()
-        case .poll(let round, var lag):
-            mirror.round = round
-            // On a slow link, the report of the backlog waits behind the backlog.
-            if lag.nanoseconds ?? .max > 10 * Pace.tick { lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes) }
-            if lag.nanoseconds ?? .max < Pace.leaseTerm { try keeper.change { $0.mirroredUntil = nil } }
-            shared.contact.withLock { [bytes = node.bytesWritten] contact in
-                guard lag.nanoseconds != nil else {
-                    return (contact.lag.bytes, contact.lag.obstacle) = (lag.bytes, lag.obstacle)
-                }
-                contact.bytesWritten = bytes
-                contact.lag = lag
-                contact.time = now()
-            }
-        case .follow(let stream, let group, let outline): mirror.shipper.follow(group, after: outline, as: stream)
-        case .unfollow(let stream): mirror.shipper.remove(stream)
+        case .hello, .helloForLeases:
+            mirror.link.close()
+        case .poll(let round, let lag):
+            mirror.unansweredRound = round
+            try note(lag, of: mirror)
+        case .follow(let stream, let group, let outline):
+            mirror.shipper.follow(group, after: outline, as: stream)
+        case .unfollow(let stream):
+            mirror.shipper.remove(stream)
         case .wantSnapshot(let stream, let index, let progress):
             mirror.shipper.wantSnapshot(of: stream, from: index, resuming: progress)
-        case .grant(let time):
-            try bind(to: mirror.greeting, policy: node.policy)
-            keeper.noteGrant(askedAt: time, byWitness: false)
+        case .grant(let askedAt):
+            // A grant shows that the mirror has this node's policy on disk.
+            try bind(to: mirror.greeting) { $0.policy = node.policy }
+            keeper.noteGrant(from: .mirror, askedAt: askedAt, at: now())
         case .pause(let isPaused):
-            try bind(to: mirror.greeting, isPaused: isPaused)
+            try bind(to: mirror.greeting) { $0.isPaused = isPaused }
             mirror.link.send([.paused(isPaused)])
         case .supersede(let view):
-            guard view == node.view.number else { return mirror.link.send([.superseded(false)]) }
-            try keeper.supersede()
-            nonisolated(unsafe) let answer = { self.confirmSuperseded(in: view, to: mirror) }
-            try node.endAsSuperseded { answer() }
+            try endForGood(ifIn: view, answering: mirror)
         }
+    }
+
+    /// Keeps the lag that the mirror has measured, for the node's status.
+    private func note(_ reportedLag: Lag, of mirror: Connection) throws {
+        var lag = reportedLag
+        // On a slow link the mirror does not know the backlog, because the report of it waits behind that backlog.
+        if lag.exceeds(Timing.ordinaryLagMax) { lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes) }
+        if lag.isBelow(Timing.leaseTerm) { try keeper.changeRecord(at: now()) { $0.mirroredUntil = nil } }
+        let bytesWritten = node.bytesWritten
+        shared.contact.withLock { $0.note(lag, bytesWritten: bytesWritten, at: now()) }
+    }
+
+    private func endForGood(ifIn view: UInt64, answering mirror: Connection) throws {
+        guard view == node.view.number else {
+            mirror.link.send([.superseded(false)])
+            return
+        }
+        try keeper.supersede(at: now())
+        // The answer runs on the thread that writes the log, while this thread waits.
+        nonisolated(unsafe) let answer = { self.confirmSuperseded(in: view, to: mirror) }
+        try node.endAsSuperseded { answer() }
     }
 
     private func confirmSuperseded(in view: UInt64, to mirror: Connection) {
         // A node that has joined meanwhile may have answered calls.
         mirror.link.send([.superseded(view == node.view.number)])
-        // The mirror closes the connection when it has all answers. A node that ended at once would change the view of the others.
-        let deadline = now() + Pace.silenceMax
-        while now() < deadline,
-            !channels.takeEvents(waitingUntil: deadline).contains(where: {
-                $0.channel == mirror.link.channel && $0.event.isClosing
-            })
-        {
+
+        // A node that ended at once would change the view of the other members. So it waits until the mirror has all
+        // answers, and closes the connection.
+        let deadline = now() + Timing.silenceMax
+        while now() < deadline {
+            for (channel, event) in channels.takeEvents(waitingUntil: deadline) {
+                if channel == mirror.link.channel, case .closed = event { return }
+            }
             mirror.link.flush()
         }
     }
 
     // MARK: - Reports
 
-    private func beginSurvey() {
-        guard surveying == nil, let mirror, let round = mirror.round.take() else { return }
+    private func beginSurveyIfPolled() {
+        guard unfinishedReport == nil, let mirror, let round = mirror.unansweredRound.take() else { return }
         let view = node.view
         let hosts = view.members.filter { $0.role != .witness }.map(\.incarnation)
-        surveying = (mirror, Report(round: round, time: lockstep_realtime_ns(), view: view.number, hosts: hosts))
+        let report = Report(round: round, time: lockstep_realtime_ns(), view: view.number, hosts: hosts)
+        unfinishedReport = (report, mirror)
         node.survey { [shared, wake = channels.wake] survey in
-            shared.survey.withLock { $0 = .some(survey) }
+            let outcome = survey.map(SurveyOutcome.current) ?? .outdated
+            shared.surveyOutcome.withLock { $0 = outcome }
             wake.wake()
         }
     }
 
-    /// Sends a report. The entries that it lets the shipper send come after it, so all entries before a report were committed before
-    /// its survey.
-    private func finish(_ report: Report, with survey: MirroredNode.Survey?, for mirror: Connection) {
-        var report = report
-        if let survey {
-            var standings = node.manifest.groups.mapValues {
-                Standing.dormant(origin: $0.stored.vote.origin, version: $0.end.version)
-            }
-            for group in survey.expected { standings[group] = .expected }
-            for (group, log) in survey.held { standings[group] = .held(origin: log.origin, end: log.end) }
-            let former = exchange(&mirror.standings, with: standings)
-            report.changed = standings.filter { former[$0.key] != $0.value }
-            report.removed = former.keys.filter { standings[$0] == nil }
-            if exchange(&mirror.deleted, with: survey.deleted) != survey.deleted {
-                report.deleted = Array(survey.deleted)
-            }
-            mirror.shipper.note(survey.held)
-            report.isCurrent = true
-            report.backlogBytes = mirror.shipper.backlogBytes
+    /// Sends the report of a finished survey.
+    ///
+    /// The entries that the survey has found to be committed are sent after the report. So all entries before a report
+    /// were committed before its survey, and the follower relies on that.
+    private func sendReportIfSurveyed() {
+        guard let outcome = shared.surveyOutcome.withLock({ $0.take() }), let unfinished = unfinishedReport.take()
+        else {
+            return
         }
-        mirror.link.send([.report(report)])
+        var report = unfinished.report
+        if case .current(let survey) = outcome { complete(&report, with: survey, for: unfinished.connection) }
+        unfinished.connection.link.send([.report(report)])
     }
-}
 
-extension Channels.Event {
-    fileprivate var isClosing: Bool { if case .closed = self { true } else { false } }
+    private func complete(_ report: inout Report, with survey: MirroredNode.Survey, for mirror: Connection) {
+        let groups = logStatuses(in: survey)
+        report.changed = groups.filter { mirror.reportedGroups[$0.key] != $0.value }
+        report.removed = mirror.reportedGroups.keys.filter { groups[$0] == nil }
+        mirror.reportedGroups = groups
+        if survey.deleted != mirror.reportedDeletions { report.deleted = Array(survey.deleted) }
+        mirror.reportedDeletions = survey.deleted
+
+        mirror.shipper.note(survey.held)
+        report.isCurrent = true
+        report.backlogBytes = mirror.shipper.backlogBytes
+    }
+
+    /// Returns the status of each group. A group on this node's disk is dormant unless the survey says otherwise.
+    private func logStatuses(in survey: MirroredNode.Survey) -> [String: LogStatus] {
+        var groups = node.manifest.groups.mapValues { history in
+            LogStatus.dormant(origin: history.stored.vote.origin, version: history.end.version)
+        }
+        for group in survey.expected {
+            groups[group] = .expected
+        }
+        for (group, log) in survey.held {
+            groups[group] = .held(origin: log.origin, end: log.end)
+        }
+        return groups
+    }
 }

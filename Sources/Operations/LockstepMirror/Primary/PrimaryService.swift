@@ -11,7 +11,7 @@ private final class PrimaryService: MirrorService {
     private let isStopped = Atomic(false)
 
     init(_ node: MirroredNode) throws {
-        keeper = try FenceKeeper(node)
+        keeper = try FenceKeeper(node, at: now())
         nonisolated(unsafe) let feed = try MirrorFeed(node, keeper, node.acceptChannels())
         self.node = node
         shared = feed.shared
@@ -31,7 +31,11 @@ private final class PrimaryService: MirrorService {
     private func start(_ name: String, waking wake: PollWake, _ turn: @escaping @Sendable () throws -> Void) throws {
         wakes.withLock { $0.append(wake) }
         _ = try BlockingThread(name: name) { [self] in
-            while !isStopped.load(ordering: .relaxed), (try? turn()) != nil {}
+            do {
+                while !isStopped.load(ordering: .relaxed) { try turn() }
+            } catch {
+                // The node's log has ended, and the node reports that error itself.
+            }
         }
     }
 
@@ -39,13 +43,16 @@ private final class PrimaryService: MirrorService {
         var status = MirrorStatus(policy: node.policy)
         let contact = shared.contact.withLock(\.self)
         status.isConnected = contact.isConnected
-        status.lagSeconds = Double(contact.lagNanoseconds) / 1e9
-        status.lagBytes = contact.lag.bytes + (contact.isConnected ? 0 : node.bytesWritten - contact.bytesWritten)
-        status.obstacle =
-            contact.isConnected
-            ? contact.lag.obstacle
-            : keeper.record.mirror == nil ? "No mirror has followed this node yet." : "The mirror is not connected."
-        keeper.describe(in: &status)
+        status.lagSeconds = Double(contact.lagNanoseconds(at: now())) / 1e9
+        if contact.isConnected {
+            status.lagBytes = contact.lag.bytes
+            status.obstacle = contact.lag.obstacle
+        } else {
+            status.lagBytes = contact.lag.bytes + node.bytesWritten - contact.bytesWritten
+            status.obstacle =
+                keeper.record.mirror == nil ? "No mirror has followed this node yet." : "The mirror is not connected."
+        }
+        keeper.describe(in: &status, at: now())
         return status
     }
 

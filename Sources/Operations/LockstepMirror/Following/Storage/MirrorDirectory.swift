@@ -2,43 +2,23 @@ import Glibc
 import Lockstep
 import LockstepLog
 
-/// The record that a mirror's directory keeps beside the logs.
-struct MirrorRecord: Codable, Sendable, Equatable {
-    var id = randomNumber() >> 1
-    var replaced: Set<UInt64> = []
-    var session: UInt64 = 0
-    var seeds: [NodeAddress] = []
-    /// The addresses of the last known members, which stand in for seeds that are gone.
-    var addresses: [NodeAddress] = []
-    var promotions = 0
-    /// True once all members of one view have accepted this mirror. Before that it grants no lease, and has no cut.
-    var isAttached = false
-    /// True once a member has said that another mirror has replaced this one.
-    var isReplaced = false
-    /// The fence of each member, by name.
-    var policies: [String: MirrorPolicy] = [:]
-    /// The cut has all updates that were answered before this time of the primary cluster; nil before the first cut.
-    var completeUntil: Int64?
-    /// The number by which a witness recognizes a repeat of this directory's promotion.
-    var attempt: UInt64?
-    /// True if the primary cluster has ended for good, and the cut has all its updates.
-    var isDrained = false
-}
-
 /// The directory of a mirror. It has the format of a data directory, and the marks of its logs are the cut. All marks of one cut are in
 /// one batch, so a crash leaves a whole cut.
 ///
 /// A log that begins anew is **staged** under another name until the cut has reached its snapshot. The former log serves the former cut
 /// meanwhile.
 final class MirrorDirectory {
+    /// The name that stands in the place of a node's name in the manifest.
     static let ownerName = "(mirror)"
+    /// The beginning of a staged log's name in the manifest.
     private static let stagingPrefix = "\n"
 
     let store: LogStore
+    /// The record with the changes that the next ``flush()`` writes.
     var record: MirrorRecord
     private var savedRecord: MirrorRecord?
-    private var changes: [(inout Manifest) -> Void] = []
-    private var records: [(group: String, record: LogRecord)] = []
+    private var queuedChanges: [(inout Manifest) -> Void] = []
+    private var queuedRecords: [(group: String, record: LogRecord)] = []
 
     /// Locks a mirror's directory.
     ///
@@ -47,37 +27,52 @@ final class MirrorDirectory {
 
     init(on disk: any Disk, cluster: String?) throws {
         if let owner = try Self.owner(of: disk, mustExist: cluster == nil) {
-            guard owner.node == Self.ownerName else {
-                throw LockstepError(
-                    .invalidConfiguration,
-                    """
-                    "\(disk.path)" is no mirror: it belongs to the node "\(owner.node)" of the cluster "\(owner.cluster)". Nothing was \
-                    changed. If the mirror was promoted already, start that node with the directory. A new mirror needs an empty directory.
-                    """)
-            }
-            guard owner.cluster == cluster ?? owner.cluster else {
-                throw LockstepError(
-                    .invalidConfiguration,
-                    "\"\(disk.path)\" is the mirror of the cluster \"\(owner.cluster)\". Nothing was changed. Name an empty directory."
-                )
-            }
+            try Self.checkIsMirror(of: cluster, owner, disk)
         }
-        let empty = cluster.map {
-            Manifest(owner: LogOwner(cluster: $0, node: Self.ownerName), identity: randomNumber())
+        var access = LogStore.Access.write
+        if let cluster {
+            let owner = LogOwner(cluster: cluster, node: Self.ownerName)
+            access = .create(Manifest(owner: owner, identity: randomNumber()))
         }
-        store = try LogStore.open(disk, empty.map { .create($0) } ?? .write)
+        store = try LogStore.open(disk, access)
         savedRecord = try store.manifest.record()
         record = savedRecord ?? MirrorRecord()
         // Another process may have promoted the directory before the lock was taken.
         guard store.manifest.owner.node == Self.ownerName else {
             throw LogError.otherOwner(disk.path, store.manifest.owner)
         }
-        for key in store.manifest.groups.keys where key.hasPrefix(Self.stagingPrefix) {
-            let group = String(key.dropFirst())
-            if store.manifest.groups[key]?.marked == 0 { change { $0.groups[key] = nil } } else { unstage(group) }
-        }
+        settleStagedLogs()
         record.session += 1
         try flush()
+    }
+
+    private static func checkIsMirror(of cluster: String?, _ owner: LogOwner, _ disk: any Disk) throws {
+        guard owner.node == ownerName else {
+            throw LockstepError(
+                .invalidConfiguration,
+                """
+                "\(disk.path)" is no mirror: it belongs to the node "\(owner.node)" of the cluster "\(owner.cluster)". Nothing was \
+                changed. If the mirror was promoted already, start that node with the directory. A new mirror needs an empty directory.
+                """)
+        }
+        if let cluster, cluster != owner.cluster {
+            throw LockstepError(
+                .invalidConfiguration,
+                "\"\(disk.path)\" is the mirror of the cluster \"\(owner.cluster)\". Nothing was changed. Name an empty directory."
+            )
+        }
+    }
+
+    /// Deals with the staged logs that a former process has left. A log that the cut has reached takes its group's
+    /// place, and any other staged log is discarded.
+    private func settleStagedLogs() {
+        for (key, history) in store.manifest.groups where key.hasPrefix(Self.stagingPrefix) {
+            if history.marked == 0 {
+                change { $0.groups[key] = nil }
+            } else {
+                unstage(String(key.dropFirst(Self.stagingPrefix.count)))
+            }
+        }
     }
 
     deinit { store.close() }
@@ -104,17 +99,28 @@ final class MirrorDirectory {
         }
     }
 
+    /// Returns the name under which the manifest has a group's staged log.
     static func stagingKey(of group: String) -> String { stagingPrefix + group }
 
     /// The groups that have a cut.
     var groups: [String: GroupHistory] { store.manifest.groups.filter { !$0.key.hasPrefix(Self.stagingPrefix) } }
 
+    /// Throws if a member has said that another mirror has replaced this mirror.
+    func checkIsNotReplaced() throws {
+        guard record.isReplaced else { return }
+        throw LockstepError(
+            .invalidConfiguration,
+            "Another mirror has replaced \"\(store.disk.path)\", so this directory can neither follow nor be promoted. Use that mirror."
+        )
+    }
+
     // MARK: - Writing
 
     /// Queues a change of the manifest. The changes of one ``flush()`` come before its records.
-    func change(_ body: @escaping (inout Manifest) -> Void) { changes.append(body) }
+    func change(_ body: @escaping (inout Manifest) -> Void) { queuedChanges.append(body) }
 
-    func append(_ record: LogRecord, to key: String) { records.append((key, record)) }
+    /// Queues a record for the log with a name in the manifest.
+    func append(_ record: LogRecord, to key: String) { queuedRecords.append((key, record)) }
 
     /// Puts a staged log in the place of the former log of its group.
     func unstage(_ group: String) {
@@ -123,24 +129,24 @@ final class MirrorDirectory {
 
     /// Makes the record and all queued work durable.
     func flush() throws {
-        if !changes.isEmpty || record != savedRecord {
+        if !queuedChanges.isEmpty || record != savedRecord {
             let bytes = try WireWriter.bytes(of: record)
             try store.change { manifest in
-                for change in changes { change(&manifest) }
+                for change in queuedChanges { change(&manifest) }
                 manifest.mirroring = bytes
             }
-            changes = []
+            queuedChanges = []
             savedRecord = record
         }
         try flushRecords()
     }
 
     /// Writes the queued records, so that a change can follow them.
-    func flushBeforeChange() throws { if !records.isEmpty { try flush() } }
+    func flushBeforeChange() throws { if !queuedRecords.isEmpty { try flush() } }
 
     private func flushRecords() throws {
-        guard !records.isEmpty else { return }
-        try store.append(exchange(&records, with: []))
+        guard !queuedRecords.isEmpty else { return }
+        try store.append(exchange(&queuedRecords, with: []))
     }
 
     /// Frees the segments that only quiet groups still need.
