@@ -65,7 +65,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             throw ByzantineError(
                 .invalidConfiguration, "`leaderTimeout` is \(leaderTimeout); it must be at least 2 seconds.")
         }
-        guard let place = committee.parties.firstIndex(where: { $0.key == key.publicKey }) else {
+        guard let index = committee.parties.firstIndex(where: { $0.key == key.publicKey }) else {
             throw ByzantineError(
                 .invalidConfiguration,
                 "No party of \"\(committee.name)\" has the key \(key.publicKey). Use a party's key.")
@@ -83,7 +83,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             let loop = threads.next()
             let (wakes, waker) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
             let gateway = try await loop.submit {
-                let gateway = Gateway(committee, place: place, key: key, on: loop)
+                let gateway = Gateway(committee, index: index, key: key, on: loop)
                 gateway.wake = { waker.yield() }
                 if let observer { gateway.observe = { Self.observation(of: $0, in: committee).map(observer) } }
                 return NIOLoopBound(gateway, eventLoop: loop)
@@ -97,7 +97,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
                     agreement,
-                    PartyContext(parameters, index: place, machine: machine, sign: Cryptography.signing(with: key)),
+                    PartyContext(parameters, index: index, machine: machine, sign: Cryptography.signing(with: key)),
                     actorSystem: $0)
             }
             loop.execute { [logger = log.group.logger] in

@@ -12,7 +12,7 @@ private struct Port {
 
     init() throws {
         all = try TestCommittee()
-        gateway = Gateway(all.committee, place: 1, key: all.keys[1], on: loop)
+        gateway = Gateway(all.committee, index: 1, key: all.keys[1], on: loop)
     }
 
     /// Opens a connection, proves a key as if to the party at `place`, and sends messages.

@@ -9,7 +9,7 @@ final class Dialer {
 
     /// Runs whenever a connection has opened.
     var onOpen: (Dialer) -> Void = { _ in }
-    private let place: Int
+    private let index: Int
     private let addresses: [NodeAddress]
     private let parameters: CommitteeParameters
     private let loop: any EventLoop
@@ -20,11 +20,11 @@ final class Dialer {
     private var isClosed = false
 
     init(
-        to place: Int, of committee: Committee, _ parameters: CommitteeParameters, on loop: any EventLoop,
+        to index: Int, of committee: Committee, _ parameters: CommitteeParameters, on loop: any EventLoop,
         receive: @escaping (Message) -> Void
     ) {
-        addresses = committee.parties[place].addresses
-        self.place = place
+        addresses = committee.parties[index].addresses
+        self.index = index
         self.parameters = parameters
         self.loop = loop
         self.receive = receive
@@ -36,7 +36,7 @@ final class Dialer {
     /// Proves a key to the party, unless that has been done on the present connection.
     func prove(_ key: PrivateKey) {
         guard let challenge = link?.challenge, link?.provenKeys.contains(key.publicKey) == false else { return }
-        let signature = Cryptography.signing(with: key)(parameters.hello(to: place, answering: challenge))
+        let signature = Cryptography.signing(with: key)(parameters.hello(to: index, answering: challenge))
         if connection?.send([Frame.hello(key: key.publicKey.bytes, signature: signature).bytes]) == true {
             link?.provenKeys.insert(key.publicKey)
         }

@@ -16,7 +16,7 @@ enum Frame: Codable, Sendable {
 
     /// The random number of a connection. The listening node repeats it as a sign of life.
     case challenge([UInt8])
-    /// The proof that the caller has a key: its signature of the challenge and of the listening party's place.
+    /// The proof that the caller has a key: its signature of the challenge and of the listening party's index.
     case hello(key: [UInt8], signature: [UInt8])
     case message(Message)
     /// Bytes of the state of the checkpoint that follows. Decoding can multiply the size of a frame, so no frame is large.
@@ -38,7 +38,7 @@ enum Frame: Codable, Sendable {
 
 extension CommitteeParameters {
     /// Returns the text that a caller signs. It names the listening party, so that a liar cannot pass on another party's challenge.
-    func hello(to place: Int, answering challenge: [UInt8]) -> [UInt8] {
-        text(of: Statement(.hello, sequence: UInt64(place), digest: Cryptography.hash([9], challenge)))
+    func hello(to index: Int, answering challenge: [UInt8]) -> [UInt8] {
+        text(of: Statement(.hello, sequence: UInt64(index), digest: Cryptography.hash([9], challenge)))
     }
 }

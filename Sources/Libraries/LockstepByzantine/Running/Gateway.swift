@@ -4,7 +4,7 @@ import NIOCore
 
 /// One node's connections with the other parties and with clients. It belongs to its event loop.
 ///
-/// A caller must prove a key of the committee before any message counts, so a stranger gains nothing by repeating signed messages. The
+/// A caller must prove a key of the committee before any message counts, so an outsider gains nothing by repeating signed messages. The
 /// gateway also checks every message before the party's actor logs it, so neither the other replicas nor a replay check a signature again.
 final class Gateway {
     /// A connection that this node has accepted.
@@ -19,7 +19,7 @@ final class Gateway {
 
         init(_ connection: Connection) { self.connection = connection }
 
-        /// The order in which callers give way at the limit: strangers, clients and parties, each the longest silent first.
+        /// The order in which callers give way at the limit: unauthenticated callers, clients and parties, each the longest silent first.
         var rank: (Int, Int64) { (party != nil ? 2 : keys.isEmpty ? 0 : 1, connection.heardAt) }
     }
 
@@ -35,7 +35,7 @@ final class Gateway {
     var refuse: (PublicKey) -> Void = { _ in }
     /// The node's log needs descriptors too.
     private let connectionsMax = min(1024, sysconf(Int32(_SC_OPEN_MAX)) / 4)
-    private let place: Int
+    private let index: Int
     private let parameters: CommitteeParameters
     private let validator: Validator
     private var dialers: [Int: Dialer] = [:]
@@ -46,25 +46,25 @@ final class Gateway {
     private var statuses: [Int: Status] = [:]
     private var pacers: [Int: RetransmissionPacer] = [:]
 
-    init(_ committee: Committee, place: Int, key: PrivateKey, on loop: any EventLoop) {
-        self.place = place
+    init(_ committee: Committee, index: Int, key: PrivateKey, on loop: any EventLoop) {
+        self.index = index
         parameters = CommitteeParameters(committee)
         validator = Validator(parameters)
-        for other in committee.parties.indices where other != place {
+        for other in committee.parties.indices where other != index {
             // The other party sends its messages on a connection of its own.
             let dialer = Dialer(to: other, of: committee, parameters, on: loop) { _ in }
             dialer.onOpen = { $0.prove(key) }
             dialers[other] = dialer
             pacers[other] = RetransmissionPacer(
-                turn: (place - other - 1 + parameters.keys.count) % parameters.keys.count)
+                turn: (index - other - 1 + parameters.keys.count) % parameters.keys.count)
         }
     }
 
     func accept(_ channel: any Channel) throws {
         if callers.count >= connectionsMax {
-            // Each caller begins as a stranger, so clients must leave room for strangers.
-            let sparesStrangers = callers.values.count(where: \.keys.isEmpty) < connectionsMax / 4
-            callers.values.filter { !sparesStrangers || !$0.keys.isEmpty }.min { $0.rank < $1.rank }.map(drop)
+            // Each caller begins unauthenticated, so clients must leave room for such callers.
+            let sparesUnauthenticated = callers.values.count(where: \.keys.isEmpty) < connectionsMax / 4
+            callers.values.filter { !sparesUnauthenticated || !$0.keys.isEmpty }.min { $0.rank < $1.rank }.map(drop)
         }
         let caller = Caller(
             try Connection(channel, bytesMax: Frame.unauthenticatedBytesMax) { [weak self] in self?.receive($0, on: $1)
@@ -105,7 +105,7 @@ final class Gateway {
     private func admit(_ caller: Caller, as key: [UInt8], signature: [UInt8]) {
         let party = parameters.keys.firstIndex(of: key)
         guard party != nil || parameters.clients.contains(key), !caller.keys.contains(key) else { return }
-        guard parameters.verify(signature, parameters.hello(to: place, answering: caller.challenge), key) else {
+        guard parameters.verify(signature, parameters.hello(to: index, answering: caller.challenge), key) else {
             refuse(PublicKey(bytes: key))
             return drop(caller)
         }
@@ -150,7 +150,7 @@ final class Gateway {
         }
     }
 
-    /// The places of the parties with which this node has no connection.
+    /// The indices of the parties with which this node has no connection.
     var unreachable: [Int] { dialers.filter { $0.value.connection == nil }.keys.sorted() }
 
     /// Sends this party's status and its retransmissions.

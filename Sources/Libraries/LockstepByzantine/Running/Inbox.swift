@@ -4,7 +4,7 @@ struct Inbox {
     private static let bytesMax = 16 << 20
 
     private(set) var messages: [Message] = []
-    /// The bytes by the places of their senders, or nil for clients.
+    /// The bytes by the indices of their senders, or nil for clients.
     private var bytes: [Int?: Int] = [:]
     /// The highest number of each client's requests.
     private var numbers: [[UInt8]: UInt64] = [:]

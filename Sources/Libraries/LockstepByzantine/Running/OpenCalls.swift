@@ -58,8 +58,8 @@ final class OpenCalls {
         parameters = CommitteeParameters(committee)
         self.committee = committee
         validator = Validator(parameters)
-        dialers = committee.parties.indices.map { place in
-            let dialer = Dialer(to: place, of: committee, parameters, on: loop) { [weak self] message in
+        dialers = committee.parties.indices.map { index in
+            let dialer = Dialer(to: index, of: committee, parameters, on: loop) { [weak self] message in
                 if case .answer(let answer) = message { self?.receive(answer) }
             }
             dialer.onOpen = { [weak self] dialer in
