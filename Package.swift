@@ -145,8 +145,7 @@ extension Target.Dependency {
 let package = Package(
     name: "lockstep",
     products: [
-        // The second connects hosts. Nothing imports it, so both are compiled at the same time.
-        .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
+        .library(name: "Lockstep", targets: ["Lockstep"]),
         .library(name: "LockstepByzantine", targets: ["LockstepByzantine"]),
         .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
@@ -203,17 +202,29 @@ let package = Package(
             name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
             swiftSettings: plainSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
         .swift(
-            "Core/Lockstep",
+            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .logging],
+            isSimulated: true),
+        .swift(
+            "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging],
+            isSimulated: true),
+        .swift(
+            "Core/LockstepEngine",
             [
-                "CLockstep", "LockstepFabric", "LockstepLog", "LockstepMacros", "LockstepProtocol", .coreMetrics,
-                .deque, .heap, .instrumentation, .logging,
+                "CLockstep", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros", "LockstepProtocol",
+                .coreMetrics, .deque, .heap, .instrumentation, .logging,
             ], isSimulated: true),
         .swift(
+            "Core/LockstepControl",
+            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", .deque, .logging], isSimulated: true),
+        .swift(
             "Core/LockstepNetwork",
+            ["CLockstep", "LockstepControl", "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS]),
+        .swift(
+            "Core/Lockstep",
             [
-                "CLockstep", "Lockstep",
-                "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS,
-            ]),
+                "CLockstep", "LockstepControl", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepNetwork",
+                "LockstepProtocol", .deque, .logging,
+            ], isSimulated: true),
 
         // Libraries: what programs build from replicated actors.
         .swift("Libraries/LockstepCollections", ["Lockstep"]),
@@ -236,7 +247,7 @@ let package = Package(
             "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
             libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
         .swift(
-            "Services/LockstepStore", ["CLockstepLua", "Lockstep", "LockstepShards", .crypto],
+            "Services/LockstepStore", ["CLockstepLua", "LockstepShards", .crypto],
             resources: [.embedInCode("Scripts/prelude.lua")]),
         .swift("Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", .deque]),
         .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
@@ -258,9 +269,10 @@ let package = Package(
 
         // Operations: the command, and what runs a cluster in production.
         .swift("Operations/LockstepServiceLifecycle", ["Lockstep", .serviceLifecycle]),
-        .swift("Operations/LockstepSettings", ["Lockstep", .configuration]),
-        .swift("Operations/LockstepCertificates", ["Lockstep", .asn1, .crypto, .x509]),
-        .swift("Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", .deque, .logging]),
+        .swift("Operations/LockstepSettings", ["Lockstep", "LockstepMirror", "LockstepMonitoring", .configuration]),
+        .swift("Operations/LockstepCertificates", ["LockstepCluster", .asn1, .crypto, .x509]),
+        .swift(
+            "Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", "LockstepNetwork", .deque, .logging]),
         .swift(
             "Operations/LockstepMonitoring",
             ["Lockstep", "LockstepNetwork", .coreMetrics, .nioCore, .nioHTTP1, .nioPosix],
@@ -272,9 +284,8 @@ let package = Package(
             [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
-                "LockstepMirror", "LockstepMonitoring", "LockstepMount", "LockstepNetwork", "LockstepPipelines",
-                "LockstepProcesses", "LockstepRedis", "LockstepSettings", "LockstepShards", "LockstepStore",
-                "LockstepStreams", .argumentParser, .logging,
+                "LockstepMirror", "LockstepMount", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
+                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", .argumentParser, .logging,
             ]),
 
         // Bindings: the library for C and Python.
@@ -282,9 +293,8 @@ let package = Package(
         .swift(
             "Bindings/LockstepLibrary",
             [
-                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMirror",
-                "LockstepMonitoring", "LockstepNetwork", "LockstepPipelines", "LockstepSettings", "LockstepShards",
-                .deque,
+                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepPipelines",
+                "LockstepSettings", "LockstepShards", .deque,
             ]),
 
         // Lab: what only the developers of Lockstep need.
@@ -298,7 +308,7 @@ let package = Package(
         .swift(
             "Lab/LockstepFleet",
             [
-                "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepLog", "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepFabric", "LockstepTesting",
                 .logging,
             ]),
         .program(
@@ -312,15 +322,14 @@ let package = Package(
             [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
                 "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepFabric", "LockstepFleet",
-                "LockstepKafka", "LockstepLog", "LockstepMirror", "LockstepMonitoring", "LockstepNetwork",
-                "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams", "LockstepTesting",
-                .argumentParser, .deque, .logging,
+                "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings", "LockstepShards",
+                "LockstepStreams", "LockstepTesting", .argumentParser, .deque, .logging,
             ]),
         .program(
             "Lab/LockstepLab",
             [
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
-                "LockstepShards", "LockstepSimulation", .argumentParser,
+                "LockstepShards", "LockstepSimulation", "LockstepTesting", .argumentParser,
             ]),
         .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
@@ -338,10 +347,10 @@ let package = Package(
         .tests(
             "Core/LockstepTests",
             [
-                "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
-                "LockstepNetwork", "LockstepProtocol", "LockstepServiceLifecycle", "LockstepSimulation",
-                "LockstepTesting", .instrumentation, .logging, .metrics, .metricsTestKit, .nioCore, .nioPosix,
-                .serviceLifecycle,
+                "CLockstep", "Lockstep", "LockstepBase", "LockstepCertificates", "LockstepCluster", "LockstepControl",
+                "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepMonitoring", "LockstepNetwork",
+                "LockstepProtocol", "LockstepServiceLifecycle", "LockstepSimulation", "LockstepTesting",
+                .instrumentation, .logging, .metrics, .metricsTestKit, .nioCore, .nioPosix, .serviceLifecycle,
             ]),
         .tests(
             "Core/LockstepMacrosTests",
@@ -352,19 +361,26 @@ let package = Package(
             ], exclude: ["Fixtures"]),
         .tests(
             "Libraries/LockstepCoordinationTests",
-            ["Lockstep", "LockstepCoordination", "LockstepSimulation", "LockstepTesting"]),
+            [
+                "Lockstep", "LockstepControl", "LockstepCoordination", "LockstepEngine", "LockstepLog",
+                "LockstepSimulation", "LockstepTesting",
+            ]),
         .tests(
-            "Libraries/LockstepCollectionsTests", ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"]),
+            "Libraries/LockstepCollectionsTests",
+            ["Lockstep", "LockstepBase", "LockstepCollections", "LockstepEngine", "LockstepLog", "LockstepTesting"]),
         .tests(
             "Libraries/LockstepCollectivesTests",
             ["Lockstep", "LockstepCollectives", "LockstepSimulation", "LockstepTesting"]),
         .tests(
             "Libraries/LockstepShardsTests",
-            ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging]),
+            [
+                "Lockstep", "LockstepBase", "LockstepControl", "LockstepEngine", "LockstepLog", "LockstepShards",
+                "LockstepSimulation", "LockstepTesting", .deque, .logging,
+            ]),
         .tests(
             "Libraries/LockstepByzantineTests",
             ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
-        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepNetwork", "LockstepTesting"]),
+        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",
             ["Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting", .nioCore],
@@ -373,29 +389,29 @@ let package = Package(
             "Services/LockstepStreamsTests",
             ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"]),
         .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
-        .tests(
-            "Services/LockstepPipelinesTests", ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"]),
+        .tests("Services/LockstepPipelinesTests", ["Lockstep", "LockstepPipelines", "LockstepTesting", .logging]),
         .tests(
             "Operations/LockstepMirrorTests",
             [
-                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepNetwork",
-                "LockstepProcesses", "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging,
+                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepProcesses",
+                "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging,
             ]),
         .tests(
             "Operations/LockstepMonitoringTests",
-            ["Lockstep", "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix]),
+            ["Lockstep", "LockstepControl", "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix]),
         .tests(
             "Operations/LockstepCommandTests",
             [
-                "CLockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepDemo",
-                "LockstepLog", "LockstepNetwork", "LockstepSettings", "LockstepShards", "LockstepStore",
-                "LockstepTesting", "LockstepTestSupport", .configuration,
+                "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepControl",
+                "LockstepDemo", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepProcesses",
+                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTestSupport", "LockstepTesting",
+                .configuration,
             ]),
         .tests(
             "Lab/LockstepLabTests",
             [
-                "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet",
-                "LockstepLab", "LockstepTesting", "LockstepTestSupport",
+                "CLockstep", "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo",
+                "LockstepFleet", "LockstepLab", "LockstepTestSupport", "LockstepTesting",
             ]),
     ]
 )

@@ -1,2 +1,3 @@
-// A program that declares a `distributed actor` needs the language's module as well; one import is enough.
-@_exported import Distributed
+// `import Lockstep` gives a program all layers of the runtime.
+@_exported import LockstepControl
+@_exported import LockstepEngine

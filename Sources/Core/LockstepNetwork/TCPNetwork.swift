@@ -1,12 +1,12 @@
-import Lockstep
+import LockstepControl
 import LockstepFabric
 import Logging
 import NIOCore
 import NIOPosix
 
-/// Connections to other hosts, made with SwiftNIO. `Lockstep` finds it by ``lockstepNetwork()``.
+/// Connections to other hosts, made with SwiftNIO.
 package final class TCPNetwork: StreamNetwork {
-    package static let shared = TCPNetwork()
+    package init() {}
 
     package func credentials(
         _ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger
@@ -92,12 +92,6 @@ package final class TCPNetwork: StreamNetwork {
         let handler = MessageHandler(socket) { [weak socket] in socket?.end(because: "The \(whom) \($0)") }
         try channel.pipeline.syncOperations.addHandler(handler)
     }
-}
-
-/// Gives `Lockstep` the network that is linked into the same program.
-@_cdecl("lockstep_network")
-public func lockstepNetwork() -> UnsafeRawPointer {
-    UnsafeRawPointer(Unmanaged.passUnretained(TCPNetwork.shared).toOpaque())
 }
 
 extension StreamSecurity {

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepMonitoring
 import LockstepConsole
 import LockstepFleet
 import Logging

@@ -1,6 +1,6 @@
 import Crypto
 import FoundationEssentials
-import Lockstep
+import LockstepCluster
 import X509
 
 /// Signs the certificates of a cluster's nodes. Times are in seconds since 1970.

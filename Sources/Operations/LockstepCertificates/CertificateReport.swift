@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Lockstep
+import LockstepCluster
 import SwiftASN1
 import X509
 

@@ -1,3 +1,4 @@
+import LockstepNetwork
 import Lockstep
 import LockstepLog
 import Logging

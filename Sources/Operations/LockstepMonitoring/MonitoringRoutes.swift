@@ -61,18 +61,3 @@ actor MonitoringRoutes {
         HTTPResponse(.ok, type: type, String(decoding: bytes, as: UTF8.self))
     }
 }
-
-private final class LinkedServer: MonitoringServer {
-    static let shared = LinkedServer()
-
-    func serve(_ monitor: NodeMonitor, _ settings: Monitoring) async throws -> any MonitoringPort {
-        let routes = MonitoringRoutes(monitor, password: settings.password)
-        return try await HTTPPort(at: settings.listen) { await routes.respond(to: $0) }
-    }
-}
-
-/// Gives `Lockstep` the server of monitoring ports. A program does not call this function.
-@_cdecl("lockstep_monitoring")
-public func lockstepMonitoring() -> UnsafeRawPointer {
-    UnsafeRawPointer(Unmanaged.passUnretained(LinkedServer.shared).toOpaque())
-}

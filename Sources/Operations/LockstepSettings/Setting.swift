@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepMonitoring
 
 /// A row of the table of settings. The readers, `docs/operating/settings.md` and `lockstep doctor` all come from that table.
 package struct Setting: Sendable {

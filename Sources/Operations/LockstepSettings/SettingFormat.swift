@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepMirror
 
 /// The way in which a setting's value is written.
 package struct SettingFormat<Value: Sendable>: Sendable {
@@ -73,10 +74,10 @@ package enum Formats {
         return ["tls": .tls(), "plaintext": .plaintext][text]
     }
 
-    static let mirror = SettingFormat<MirrorPolicy>(form: "`witness:HOST:PORT`, `stop-with-mirror` or `no-fence`") {
+    static let mirror = SettingFormat<Mirroring>(form: "`witness:HOST:PORT`, `stop-with-mirror` or `no-fence`") {
         text in
-        text.after("witness:").flatMap(NodeAddress.init).map(MirrorPolicy.witness)
-            ?? [.stopWithMirror, .noFence].first { $0.description == text }
+        text.after("witness:").flatMap(NodeAddress.init).map(Mirroring.witness)
+            ?? [.stopWithMirror, .noFence].first { $0.policy.description == text }
     }
 
     private static func quantity(_ text: String, units: [String: Int]) -> Int? {

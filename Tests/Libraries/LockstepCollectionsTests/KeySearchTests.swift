@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Replicated
 distributed actor Shelves {

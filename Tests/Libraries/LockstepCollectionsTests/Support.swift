@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 @testable import LockstepCollections
 
 /// Sizes around the limits of a leaf, and of the second level of a tree.

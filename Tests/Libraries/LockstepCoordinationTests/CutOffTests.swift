@@ -2,6 +2,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 @testable import LockstepCoordination
 
 @Suite("Locks of a member that is cut off", .timeLimit(.minutes(2)))

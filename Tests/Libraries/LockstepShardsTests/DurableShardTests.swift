@@ -4,6 +4,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Durable shards", .timeLimit(.minutes(2)))
 struct DurableShardTests {

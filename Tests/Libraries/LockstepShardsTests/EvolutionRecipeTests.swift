@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// A mail server that is down at first, so that effects stay pending.
 private final class Mail: Sendable {

@@ -8,6 +8,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Replicated
 distributed actor Bookings {

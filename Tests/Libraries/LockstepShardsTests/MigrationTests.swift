@@ -2,6 +2,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 @testable import LockstepShards
 
 private typealias Release = (Node, _ shards: Int, GroupOptions) async throws -> any ShardedHandle

@@ -2,6 +2,7 @@ import DequeModule
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 @testable import LockstepShards
 
 extension Node {

@@ -5,6 +5,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Replicated
 distributed actor SurvivingCounter {

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepMonitoring
 
 /// The program around the actor, which both releases share.
 @main

@@ -13,7 +13,6 @@
 #include "lockstep_enum.h"
 #include "lockstep_futex.h"
 #include "lockstep_life.h"
-#include "lockstep_linked.h"
 #include "lockstep_memory.h"
 #include "lockstep_process.h"
 #include "lockstep_rdmacm.h"

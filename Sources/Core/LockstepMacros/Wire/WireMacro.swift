@@ -42,7 +42,8 @@ extension WireMacro: ExtensionMacro {
         let reader = WireTypeReader(declaration, attribute: node, isNested: !context.lexicalContext.isEmpty)
         reader.mistakes.map(Diagnostic.init).forEach(context.diagnose)
         guard let read = reader.type, !protocols.isEmpty else { return [] }
-        let heading = "extension \(type.trimmed): Lockstep.WireWritable, Lockstep.WireReadable, Lockstep.WireDescribed"
+        let heading =
+            "extension \(type.trimmed): LockstepBase.WireWritable, LockstepBase.WireReadable, LockstepBase.WireDescribed"
         let members = declaration.is(StructDeclSyntax.self) ? [read.members.joined(separator: "\n\n")] : []
         return [try ExtensionDeclSyntax("\(raw: members.inBraces(after: heading))")]
     }

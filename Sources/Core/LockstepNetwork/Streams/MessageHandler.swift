@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepControl
 import NIOCore
 
 /// Reads the messages of a connection between hosts, as fast as the socket's owner takes them.

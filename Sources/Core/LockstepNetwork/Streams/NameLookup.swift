@@ -1,6 +1,6 @@
 import Dispatch
 import Glibc
-import Lockstep
+import LockstepControl
 import LockstepFabric
 import NIOCore
 import NIOPosix

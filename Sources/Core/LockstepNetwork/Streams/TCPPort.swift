@@ -1,5 +1,5 @@
 import Glibc
-import Lockstep
+import LockstepControl
 import Logging
 import NIOCore
 import NIOPosix

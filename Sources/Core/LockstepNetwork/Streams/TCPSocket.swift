@@ -1,6 +1,6 @@
 import DequeModule
 import Glibc
-import Lockstep
+import LockstepControl
 import LockstepFabric
 import NIOCore
 import Synchronization

@@ -1,5 +1,5 @@
 import CLockstep
-import Lockstep
+import LockstepControl
 import LockstepFabric
 import NIOCore
 import Synchronization

@@ -1,6 +1,6 @@
 #if TLS
     import Glibc
-    import Lockstep
+    import LockstepControl
 
     /// One of the files that a node needs for TLS.
     struct PEMFile {

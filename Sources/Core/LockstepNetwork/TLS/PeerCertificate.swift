@@ -1,5 +1,5 @@
 #if TLS
-    import Lockstep
+    import LockstepControl
     import NIOSSL
 
     /// The node that a certificate names. It can be trusted once an authority's signature was checked.

@@ -1,6 +1,6 @@
 #if TLS
     import Glibc
-    import Lockstep
+    import LockstepControl
     import NIOSSL
 
     extension TLSCredentials {

@@ -1,5 +1,5 @@
 #if TLS
-    import Lockstep
+    import LockstepControl
     import NIOCore
     import NIOTLS
 

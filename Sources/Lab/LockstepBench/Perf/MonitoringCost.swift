@@ -1,3 +1,4 @@
+import LockstepMonitoring
 import ArgumentParser
 import Dispatch
 import Glibc

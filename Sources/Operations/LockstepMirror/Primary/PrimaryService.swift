@@ -1,9 +1,10 @@
+import LockstepNetwork
 import Lockstep
 import Logging
 import Synchronization
 
 /// The threads with which one incarnation of a node serves its mirror, and calls its witness.
-private final class PrimaryService: MirrorService {
+final class PrimaryService: MirrorService {
     private let node: MirroredNode
     private let keeper: FenceKeeper
     private let shared: MirrorFeed.Shared
@@ -60,16 +61,4 @@ private final class PrimaryService: MirrorService {
         isStopped.store(true, ordering: .relaxed)
         for wake in wakes.withLock(\.self) { wake.wake() }
     }
-}
-
-private final class LinkedServer: MirrorServer {
-    static let shared = LinkedServer()
-
-    func serve(_ node: MirroredNode) throws -> any MirrorService { try PrimaryService(node) }
-}
-
-/// Gives `Lockstep` the server of mirrors. A program does not call this function.
-@_cdecl("lockstep_mirror")
-public func lockstepMirror() -> UnsafeRawPointer {
-    UnsafeRawPointer(Unmanaged.passUnretained(LinkedServer.shared).toOpaque())
 }

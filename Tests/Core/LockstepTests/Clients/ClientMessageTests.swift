@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 let clientKey = SessionKey(opened: 5, nonce: .max)
 

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 @testable import LockstepSimulation
 
 /// Clients whose members are scripted by the test.

@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The outcome of a client's update", .timeLimit(.minutes(2)))
 struct ClientOutcomeTests {

@@ -2,6 +2,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Misbehaving clients", .timeLimit(.minutes(2)))
 struct ClientServerTests {

@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Clients", .timeLimit(.minutes(2)))
 struct ClientTests {

@@ -1,4 +1,5 @@
 @testable import Lockstep
+@testable import LockstepControl
 
 /// A client that is scripted by the test.
 final class RawClient {

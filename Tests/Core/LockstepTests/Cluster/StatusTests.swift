@@ -4,6 +4,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Node status", .timeLimit(.minutes(1)))
 struct StatusTests {

@@ -56,7 +56,8 @@ final class ClientServer: Sendable {
 }
 
 /// A member's connection with a client.
-package final class ClientGuest: Connection<ClientMessage> {
+package final class ClientGuest: SocketLink {
+    package let connection: Connection<ClientMessage>
     /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
@@ -75,7 +76,11 @@ package final class ClientGuest: Connection<ClientMessage> {
         let isPassing: Bool
     }
 
-    override var expiry: Int64 {
-        isKnown ? heardAt + ClientLimit.silenceNanoseconds : openedAt + ControlLimit.silenceNanoseconds
+    init(_ socket: any ControlSocket, _ handshake: Handshake) { connection = Connection(socket, handshake) }
+
+    package var expiry: Int64 {
+        isKnown
+            ? connection.heardAt + ClientLimit.silenceNanoseconds
+            : connection.openedAt + ControlLimit.silenceNanoseconds
     }
 }

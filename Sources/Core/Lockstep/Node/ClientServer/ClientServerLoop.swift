@@ -45,7 +45,7 @@ package final class ClientServerLoop: SocketLoop {
         let local = ClientAddress(cluster: cluster, node: handler.node)
         let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
         let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
-        (guest.bytesMax, guest.waitingBytesMax) = (
+        (guest.connection.bytesMax, guest.connection.waitingBytesMax) = (
             ClientLimit.messageBytesMax(valueLimit), ClientLimit.waitingBytesMax(valueLimit)
         )
         admit(guest, limit: ClientLimit.connectionsMax)
@@ -53,7 +53,7 @@ package final class ClientServerLoop: SocketLoop {
 
     package func close(_ guest: ClientGuest) {
         guard sockets.remove(guest) else { return }
-        guest.close()
+        guest.connection.close()
         for (_, way) in guest.ways.sorted(by: {
             ($0.key.group.name, $0.key.isPassing ? 1 : 0) < ($1.key.group.name, $1.key.isPassing ? 1 : 0)
         }) { way.finish() }
@@ -68,7 +68,7 @@ package final class ClientServerLoop: SocketLoop {
     package func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlFlaw) {
         switch message {
         case .hello(let cluster, let name) where !guest.isKnown:
-            guard cluster == self.cluster, guest.socket?.mayBe(name) == true else {
+            guard cluster == self.cluster, guest.connection.socket?.mayBe(name) == true else {
                 return reject(
                     guest, .cluster,
                     """
@@ -113,9 +113,9 @@ package final class ClientServerLoop: SocketLoop {
             )
             return send(.refusal(number, because: error), on: guest)
         }
-        if case .update = request, guest.waitingBytes > ClientLimit.waitingBytesMax(valueLimit) {
+        if case .update = request, guest.connection.waitingBytes > ClientLimit.waitingBytesMax(valueLimit) {
             let reason =
-                "\(guest.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
+                "\(guest.connection.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
             return send(
                 .refusal(number, because: LockstepError(.notExecuted, "The update did not run: \(reason)")), on: guest)
         }
@@ -141,7 +141,7 @@ package final class ClientServerLoop: SocketLoop {
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)
         let handler = handler
         let orders = sockets.orders
-        let guestNumber = guest.number
+        let guestNumber = guest.connection.number
         Task {
             for await job in jobs {
                 await handler.begin(job.request, as: job.number) { message in
@@ -207,7 +207,8 @@ package final class ClientServerLoop: SocketLoop {
                 ResourceUse(.clientRequests, guests.map(\.unanswered).max() ?? 0, of: ClientLimit.requestsMax),
                 ResourceUse(.clientWatches, guests.map(\.watches.count).max() ?? 0, of: ClientLimit.watchesMax),
                 ResourceUse(
-                    .clientUnsent, guests.map(\.waitingBytes).max() ?? 0, of: ClientLimit.waitingBytesMax(valueLimit)),
+                    .clientUnsent, guests.map(\.connection.waitingBytes).max() ?? 0,
+                    of: ClientLimit.waitingBytesMax(valueLimit)),
             ])
         case .view: tellMembers()
         case .majority(let hasMajority):
@@ -216,7 +217,7 @@ package final class ClientServerLoop: SocketLoop {
         case .drain(let reply): drained = reply
         case .stop(let isOrderly):
             for guest in sockets.links where isOrderly {
-                _ = guest.send(.reject(.refused, sentence: "The node \"\(handler.node)\" leaves."))
+                _ = guest.connection.send(.reject(.refused, sentence: "The node \"\(handler.node)\" leaves."))
             }
             for guest in sockets.links { close(guest) }
             sockets.close()
@@ -237,8 +238,8 @@ package final class ClientServerLoop: SocketLoop {
             guest.longRequests.remove(number)
             // The result of an update cannot be asked for again, so it never closes the connection. Further updates are refused instead.
             if answer.version > 0 {
-                guest.waitingBytesMax =
-                    guest.waitingBytes + answer.outcome.byteCount + ClientLimit.waitingBytesMax(valueLimit)
+                guest.connection.waitingBytesMax =
+                    guest.connection.waitingBytes + answer.outcome.byteCount + ClientLimit.waitingBytesMax(valueLimit)
             }
             tell(limited(answer, to: number, for: guest), to: guest)
         case .refusal(let number, _, _):
@@ -252,18 +253,18 @@ package final class ClientServerLoop: SocketLoop {
     /// Returns the message for an answer. A client asks again for a query's result that finds no room behind its other results.
     private func limited(_ answer: ClientAnswer, to number: UInt64, for guest: ClientGuest) -> ClientMessage {
         let outcome = answer.outcome.limited(to: valueLimit)
-        let room = ClientLimit.shortBytesMax + valueLimit.bytes - guest.waitingBytes
+        let room = ClientLimit.shortBytesMax + valueLimit.bytes - guest.connection.waitingBytes
         guard answer.version == 0, outcome.byteCount > max(room, ControlLimit.payloadBytesMax) else {
             return .answer(number, ClientAnswer(version: answer.version, outcome: outcome))
         }
         let reason =
-            "The method has run, but \(guest.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
+            "The method has run, but \(guest.connection.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
         return .refusal(number, because: LockstepError(.noAnswer, reason))
     }
 
     /// Sends a message. If that empties the outbox, no event says that there is room for changes again.
     private func tell(_ message: ClientMessage, to guest: ClientGuest) {
-        let wasWaiting = guest.waitingBytes > 0
+        let wasWaiting = guest.connection.waitingBytes > 0
         send(message, on: guest)
         if wasWaiting { resumeSending(on: guest) }
     }
@@ -273,8 +274,8 @@ package final class ClientServerLoop: SocketLoop {
         for watch in guest.watches where !watch.isWaiting {
             do {
                 let orders = sockets.orders
-                let number = guest.number
-                while guest.socket != nil, guest.waitingBytes < ClientLimit.changesBytesMax,
+                let number = guest.connection.number
+                while guest.connection.socket != nil, guest.connection.waitingBytes < ClientLimit.changesBytesMax,
                     let message = try watch.next(news: { [session = watch.session] in
                         orders.give(.news(session, for: number, $0))
                     })

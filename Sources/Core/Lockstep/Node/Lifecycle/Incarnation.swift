@@ -52,7 +52,6 @@ final class Incarnation: Sendable {
         -> Incarnation
     {
         let deadline = JoinDeadline(configuration)
-        if configuration.mirror != nil, configuration.role.hosts { _ = try LinkedModules.mirror() }
         var log: NodeLog?
         if let path = configuration.dataDirectory {
             log = try await NodeLog.open(LocalDisk(path), for: configuration, logger: logger)
@@ -95,8 +94,10 @@ final class Incarnation: Sendable {
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)
         do {
             try incarnation.watch(stallTimeout: configuration.stallTimeout)
-            if let node = MirroredNode(incarnation) {
-                let service = try LinkedModules.mirror().serve(node)
+            if let server = configuration.mirror?.module.server as? any MirrorServer,
+                let node = MirroredNode(incarnation)
+            {
+                let service = try server.serve(node)
                 incarnation.mirrorService.withLock { $0 = service }
             }
         } catch {

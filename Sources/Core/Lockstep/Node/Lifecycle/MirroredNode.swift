@@ -1,12 +1,12 @@
-import CLockstep
 import LockstepFabric
 import LockstepLog
+import LockstepNetwork
 import LockstepProtocol
 import Logging
 import Synchronization
 
-/// Serves the mirrors of nodes. `LockstepMirror` has the server, and is found at run time, so that a setting is enough to turn it on.
-package protocol MirrorServer: AnyObject, Sendable {
+/// Serves the mirrors of nodes. `LockstepMirror` has the server, and puts it into a node's ``Mirroring``.
+package protocol MirrorServer: Sendable {
     func serve(_ node: MirroredNode) throws -> any MirrorService
 }
 
@@ -18,23 +18,6 @@ package protocol MirrorService: Sendable {
     func stop()
 }
 
-extension LinkedModules {
-    /// Returns the server of mirrors.
-    ///
-    /// - Throws: ``LockstepError/Code/invalidConfiguration`` without `LockstepMirror`.
-    static func mirror() throws(LockstepError) -> any MirrorServer {
-        guard let server = object(lockstep_linked_mirror()) as? any MirrorServer else {
-            throw LockstepError(
-                .invalidConfiguration,
-                """
-                `mirror` is set, and this program is linked without the module that serves a mirror. Add \
-                `.product(name: "LockstepMirror", package: "lockstep")` to the dependencies of its target.
-                """)
-        }
-        return server
-    }
-}
-
 /// The parts of one incarnation of a node that `LockstepMirror` needs: its logs, its fence and its port.
 package struct MirroredNode: Sendable {
     package let policy: MirrorPolicy
@@ -44,7 +27,8 @@ package struct MirroredNode: Sendable {
 
     /// Nil if the node has no mirror, or hosts nothing.
     init?(_ incarnation: Incarnation) {
-        guard let log = incarnation.registry.pollers.log, let fence = log.fence, let policy = log.configuration.mirror,
+        guard let log = incarnation.registry.pollers.log, let fence = log.fence,
+            let policy = log.configuration.mirror?.policy,
             log.configuration.role.hosts
         else { return nil }
         self.incarnation = incarnation

@@ -1,6 +1,7 @@
 import Distributed
 import LockstepFabric
 import LockstepLog
+import LockstepNetwork
 import Logging
 
 /// This process as a member of a cluster: it hosts replicas and calls groups.
@@ -14,7 +15,7 @@ import Logging
 ///
 /// A node stays a member until ``leave()``, or until its process ends, whether or not it is still referenced.
 ///
-/// With the product `LockstepServiceLifecycle` it is a `Service`: in a `ServiceGroup` it stays until the group shuts down, and
+/// With the product `LockstepServiceLifecycle` it runs as a `NodeService`: in a `ServiceGroup` it stays until the group shuts down, and
 /// leaves then.
 public final class Node: Sendable {
     /// Resolves references to the groups that this node hosts.
@@ -278,7 +279,10 @@ public final class Node: Sendable {
     /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``
     ///   if the others went on without it and it may not rejoin, or ``LockstepError/Code/notMember`` if its own thread was stuck or
     ///   the time to leave ran out.
-    public func run() async throws {
+    public func run() async throws { try await run { stay in await stay() } }
+
+    /// Runs as ``run()`` does. `supervise` must await its argument, and may cancel that to make the node leave.
+    package func run(supervise: (_ stay: @escaping @Sendable () async -> Void) async -> Void) async throws {
         lifecycle.incarnation.hosting.noteRunning()
         let termination = Termination.ofThisProcess()
         let stay = { @Sendable [membership] in
@@ -289,7 +293,7 @@ public final class Node: Sendable {
                 group.cancelAll()
             }
         }
-        if let shutdown = LinkedModules.shutdown { await shutdown.cancelWhenShuttingDown(stay) } else { await stay() }
+        await supervise(stay)
         await leave(within: configuration.leaveTimeout)
         guard let failure = await lifecycle.incarnation.failure else { return }
         // A node that would have joined again has ended only because it was asked to.

@@ -38,8 +38,9 @@ package actor NodeMonitor {
 
     /// Opens the port, if the configuration has one.
     func start() async throws {
-        guard let settings = configuration.monitoring else { return }
-        let port = try await LinkedModules.monitoring().serve(self, settings)
+        guard let settings = configuration.monitoring, let server = settings.module.server as? any MonitoringServer
+        else { return }
+        let port = try await server.serve(self, settings)
         subject.withLock { $0.port = port }
     }
 

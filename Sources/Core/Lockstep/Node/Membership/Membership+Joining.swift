@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepNetwork
 import LockstepProtocol
 import Logging
 

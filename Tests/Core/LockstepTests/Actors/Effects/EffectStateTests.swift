@@ -2,6 +2,7 @@ import CLockstep
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("Timer and outbox state")
 struct EffectStateTests {

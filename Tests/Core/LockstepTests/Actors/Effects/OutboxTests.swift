@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Runs a test on three nodes that host a till, and books if asked for.
 private func withTills(

@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Differs between replicas on purpose: the macro cannot see what the functions do that it calls.
 private let ticket = Mutex(0)

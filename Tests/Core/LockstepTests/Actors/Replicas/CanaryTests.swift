@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// The settings in which a canary works differently.
 enum CanarySetting: CaseIterable, Codable {

@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// A value whose encoding waits at a latch, if it names one.
 struct LatchedValue: Codable, Sendable {

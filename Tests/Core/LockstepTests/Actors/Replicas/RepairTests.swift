@@ -6,6 +6,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Encodes equal values in different orders.
 struct LooseTags: Codable {

@@ -3,6 +3,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// A mesh and the journal of its events.
 struct MeshMember {

@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 extension ProcessTests {
     @Suite("The mesh between processes")

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 @testable import LockstepNetwork
 
 /// How two nodes agree on a transport when a device or a path has a fault.

@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 private let node = MeshNode(name: "é", incarnation: 2, process: 3, regionSize: 4)
 private let nodeWithRDMA: MeshNode = {

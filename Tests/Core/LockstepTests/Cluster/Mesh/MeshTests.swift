@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The mesh", .timeLimit(.minutes(2)))
 struct MeshTests {

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The pace of states between hosts")
 struct PacerTests {

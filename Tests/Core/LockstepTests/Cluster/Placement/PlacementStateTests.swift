@@ -3,6 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("Agreement on placement")
 struct PlacementStateTests {

@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Placement in a running cluster", .timeLimit(.minutes(2)))
 struct PlacementTests {

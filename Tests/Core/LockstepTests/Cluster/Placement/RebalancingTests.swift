@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// The catalogue of a cluster whose members do at once all that it asks for.
 private struct PlacedCluster {

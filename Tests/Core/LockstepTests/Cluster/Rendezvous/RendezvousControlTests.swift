@@ -2,6 +2,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Mesh events during the rendezvous")
 struct RendezvousControlTests {

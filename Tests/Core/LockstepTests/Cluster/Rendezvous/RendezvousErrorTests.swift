@@ -3,6 +3,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// The rendezvous error that the work ends with.
 private func failure<Value>(_ work: () async throws -> Value) async -> RendezvousError? {

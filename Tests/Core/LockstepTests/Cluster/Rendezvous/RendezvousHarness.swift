@@ -6,6 +6,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// The events of one node, recorded as they happen.
 final class RendezvousJournal: Sendable {

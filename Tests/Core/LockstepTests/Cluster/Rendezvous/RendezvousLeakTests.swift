@@ -2,6 +2,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Returns the names of the entries in a folder of /proc.
 private func entries(of path: String) -> [String] {

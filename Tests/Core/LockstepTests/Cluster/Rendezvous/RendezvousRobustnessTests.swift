@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// As long as a nonce, and as a proof.
 let handshakeBytes = (1...32).map { UInt8($0) }

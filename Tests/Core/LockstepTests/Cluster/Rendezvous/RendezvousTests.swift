@@ -4,6 +4,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Joins all of them at once; in the order given.
 func joinAll(_ nodes: [RendezvousNode]) async throws -> [Rendezvous] {

@@ -5,6 +5,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Rendezvous with a running cluster", .timeLimit(.minutes(2)))
 struct RunningClusterTests {

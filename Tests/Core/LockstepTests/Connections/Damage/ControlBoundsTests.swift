@@ -4,6 +4,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 @testable import LockstepSimulation
 
 @Suite("The bounds of control messages")

@@ -3,6 +3,9 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Damaged network messages")
 struct NetworkDamageTests {

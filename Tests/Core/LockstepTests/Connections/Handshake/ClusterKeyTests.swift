@@ -3,6 +3,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
 
 /// Runs a test with a folder of its own, and removes it.
 private func withFolder(_ body: (String) async throws -> Void) async throws {

@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The handshake")
 struct HandshakeTests {

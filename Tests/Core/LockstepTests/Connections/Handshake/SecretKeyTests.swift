@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
 
 /// The test vectors of FIPS 180-4 (as NIST's examples have them) and RFC 4231.
 @Suite("Message authentication")

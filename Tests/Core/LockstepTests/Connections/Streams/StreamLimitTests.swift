@@ -3,6 +3,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The time limit of a connection between hosts", .timeLimit(.minutes(2)))
 struct StreamLimitTests {

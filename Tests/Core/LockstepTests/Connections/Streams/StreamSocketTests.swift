@@ -2,6 +2,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("A connection between hosts", .timeLimit(.minutes(2)))
 struct StreamSocketTests {

@@ -1,9 +1,11 @@
+import LockstepNetwork
 @testable import Lockstep
+@testable import LockstepControl
 
 extension StreamCaller {
     /// Connects without the name of a cluster.
     static func test(_ security: StreamSecurity = .plaintext) throws -> StreamCaller {
-        StreamCaller(network: try LinkedModules.network(), security: security)
+        StreamCaller(network: TCPNetwork(), security: security)
     }
 }
 

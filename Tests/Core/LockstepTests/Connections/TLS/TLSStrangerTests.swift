@@ -3,6 +3,7 @@
     import Testing
 
     @testable import Lockstep
+@testable import LockstepControl
     @testable import LockstepNetwork
 
     /// Tests of the input that reaches a TLS port.

@@ -3,6 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The connections and the memory of former incarnations", .timeLimit(.minutes(2)))
 struct DepartedNodesTests {

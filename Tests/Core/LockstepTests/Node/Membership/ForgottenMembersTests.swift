@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Forgotten members", .timeLimit(.minutes(2)))
 struct ForgottenMembersTests {

@@ -8,6 +8,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 @testable import LockstepNetwork
 
 /// Hosts that know each other by TCP alone, so that the kernel does not report their deaths.

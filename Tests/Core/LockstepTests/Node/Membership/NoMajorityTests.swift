@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// On one host the last node would go on alone.
 @Suite("A node without a majority", .timeLimit(.minutes(2)))

@@ -5,6 +5,7 @@ import NIOPosix
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 @testable import LockstepNetwork
 
 @Suite("A cluster over TCP", .timeLimit(.minutes(2)))

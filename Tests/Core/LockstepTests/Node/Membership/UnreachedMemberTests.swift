@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 @testable import LockstepProtocol
 
 @Suite("A member that was never reached", .timeLimit(.minutes(1)))

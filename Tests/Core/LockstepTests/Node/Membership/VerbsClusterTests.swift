@@ -5,6 +5,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Nodes that speak over the RDMA devices of the test rig, one for each; elsewhere there are none to test with.
 @Suite("A cluster over RDMA", .enabled(if: Rig.isHere), .serialized, .timeLimit(.minutes(3)))

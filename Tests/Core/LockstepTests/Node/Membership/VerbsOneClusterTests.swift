@@ -4,6 +4,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 extension ProcessTests {
     /// One cluster that meets each fault in turn on the RDMA devices of the test rig. It is short enough for CI.

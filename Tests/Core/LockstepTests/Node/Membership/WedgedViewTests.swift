@@ -3,6 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Deliveries after one view has ended and before the next has begun.
 @Suite("A wedged view", .timeLimit(.minutes(2)))

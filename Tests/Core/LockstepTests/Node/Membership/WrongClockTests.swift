@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 private let day: Int64 = 86_400_000_000_000
 

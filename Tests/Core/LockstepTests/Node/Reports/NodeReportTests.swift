@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
+@testable import LockstepControl
 
 @Suite("Reports of a node", .timeLimit(.minutes(1)))
 struct NodeReportTests {

@@ -7,6 +7,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Carries one string through the process's instrument.
 private struct StringInstrument: Instrument {

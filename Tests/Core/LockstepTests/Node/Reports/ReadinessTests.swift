@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Readiness through exclusions and returns", .timeLimit(.minutes(2)))
 struct ReadinessTests {

@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
+@testable import LockstepEngine
 
 @Replicated
 distributed actor Blobs {

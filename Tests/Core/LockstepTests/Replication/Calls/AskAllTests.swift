@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 private struct Refusal: Error {
     let reason: String

@@ -2,6 +2,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
+@testable import LockstepEngine
 
 @Suite("Calls", .timeLimit(.minutes(1)))
 struct CallTests {

@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("A handle with a timeout of its own", .timeLimit(.minutes(1)))
 struct CallTimeoutTests {

@@ -3,6 +3,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 struct OverLimit: Error, Codable, Equatable { let number: Int }
 

@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Keeps the last value that it was given.
 @Replicated

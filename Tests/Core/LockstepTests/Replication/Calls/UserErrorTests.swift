@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// An error whose description exceeds every message between members, as that of an `EncodingError` with a large value does.
 private struct LongError: Error, CustomStringConvertible {

@@ -3,6 +3,8 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
+@testable import LockstepEngine
 
 @Suite("The catalogue of groups")
 struct CatalogueStateTests {

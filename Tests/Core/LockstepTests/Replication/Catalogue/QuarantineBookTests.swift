@@ -2,6 +2,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("Quarantines")
 struct QuarantineBookTests {

@@ -2,6 +2,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 extension CatalogueState {
     /// Returns true if the members would end a view now.

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Blocks at each message until the latch opens.
 private final class Recorder: MessageRunner {

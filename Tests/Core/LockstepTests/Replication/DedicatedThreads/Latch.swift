@@ -4,6 +4,7 @@ import LockstepTesting
 import Synchronization
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Where updates wait until a test lets them go on, as a long computation would.
 final class Latch: Sendable {

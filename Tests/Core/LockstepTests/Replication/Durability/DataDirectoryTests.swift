@@ -4,6 +4,8 @@ import LockstepLog
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite(.timeLimit(.minutes(2)))
 struct DataDirectoryTests {

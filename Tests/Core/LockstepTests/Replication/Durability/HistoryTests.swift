@@ -4,6 +4,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Histories of a group", .timeLimit(.minutes(2)))
 struct HistoryTests {

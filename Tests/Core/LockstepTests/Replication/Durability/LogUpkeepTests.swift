@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("The upkeep of a data directory", .timeLimit(.minutes(2)))
 struct LogUpkeepTests {

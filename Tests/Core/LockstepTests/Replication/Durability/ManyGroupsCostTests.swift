@@ -6,6 +6,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("The cost of many durable groups", .serialized, .timeLimit(.minutes(2)))
 struct ManyGroupsCostTests {

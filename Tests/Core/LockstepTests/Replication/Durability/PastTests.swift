@@ -3,6 +3,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Publishes numbers, and passes them on to the diary.
 @Replicated

@@ -5,6 +5,8 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite(.timeLimit(.minutes(2)))
 struct RecoveryTests {

@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Makes the updates of one replica slow for as long as a test wants that.
 private final class Brake: Sendable {

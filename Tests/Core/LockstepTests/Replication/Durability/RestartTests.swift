@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
+@testable import LockstepControl
 
 @Suite("A restart with fewer nodes", .timeLimit(.minutes(2)))
 struct RestartTests {

@@ -7,6 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 /// Encodes any number, and decodes no negative one.
 private struct Natural: Codable {

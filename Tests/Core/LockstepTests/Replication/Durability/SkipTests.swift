@@ -2,6 +2,7 @@ import LockstepLog
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("A skipped update runs on all replicas or on none", .timeLimit(.minutes(2)))
 struct SkipTests {

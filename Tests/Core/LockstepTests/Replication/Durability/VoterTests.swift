@@ -6,6 +6,9 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("The voters of a durable group", .timeLimit(.minutes(2)))
 struct VoterTests {

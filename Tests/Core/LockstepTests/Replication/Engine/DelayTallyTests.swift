@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("The delays of members")
 struct DelayTallyTests {

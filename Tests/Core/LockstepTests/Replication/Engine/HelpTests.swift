@@ -3,6 +3,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// A task turns the shard that it waits for itself: on the poller's thread, and elsewhere while that sleeps.
 @Suite("Tasks that poll while they wait", .timeLimit(.minutes(2)))

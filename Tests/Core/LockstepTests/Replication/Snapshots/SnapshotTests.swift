@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Two replicas in one process, each of a group of its own.
 func withReplicas<One: ReplicatedActor, Other: ReplicatedActor>(

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("The search for a state source")
 struct StateSearchesTests {

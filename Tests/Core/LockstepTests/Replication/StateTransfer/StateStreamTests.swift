@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// A pair of ends, in one process, of a state on its way.
 private final class Wire: Sendable {

@@ -3,6 +3,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// A value that takes as long to decode as a test wants, where there is one that waits.
 struct Heavy: Codable, Sendable {

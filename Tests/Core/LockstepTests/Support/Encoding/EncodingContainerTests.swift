@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 extension EncodingTests {
     /// A value that a closure encodes.

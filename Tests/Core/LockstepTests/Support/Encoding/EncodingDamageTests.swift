@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 extension EncodingTests {
     @Suite("Damaged encodings")

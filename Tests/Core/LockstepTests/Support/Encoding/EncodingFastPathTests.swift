@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 extension EncodingTests {
     /// A type that has the fast path, and its like without it.

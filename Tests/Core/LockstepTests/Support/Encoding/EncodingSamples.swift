@@ -1,6 +1,7 @@
 import Foundation
 
 @testable import Lockstep
+@testable import LockstepBase
 
 /// The namespace of the encoding tests and their helpers.
 enum EncodingTests {}

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 extension EncodingTests {
     @Suite("Varints")

@@ -3,6 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 /// Types that are described by running their decoders.
 private enum Plain {

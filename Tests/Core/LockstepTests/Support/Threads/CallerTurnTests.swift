@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 /// Tasks that call leave the language's threads to others in time.
 @Suite("Callers that run the poller's loop", .timeLimit(.minutes(1)))

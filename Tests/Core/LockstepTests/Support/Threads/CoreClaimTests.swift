@@ -2,6 +2,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Returns the number of a core that no host has, so that a test's claim conflicts with no other.
 private func unusedCore() -> Int { Int.random(in: 1_000_000...Int(Int32.max)) }

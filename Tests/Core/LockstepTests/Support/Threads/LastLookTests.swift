@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 @testable import LockstepProtocol
 
 /// The memory of a node and of one scripted peer, which acts whenever the node is about to sleep.

@@ -2,6 +2,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Tests of the lock that decides which thread runs a poller's loop.
 @Suite("The loop lock", .timeLimit(.minutes(1)))

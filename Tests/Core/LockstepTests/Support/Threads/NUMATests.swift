@@ -5,6 +5,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Where there are several NUMA nodes: in the rig, or on a host that has them.
 @Suite("Pollers on NUMA nodes", .enabled(if: (try? PollerPlan.automatic.homes(near: nil).count) ?? 1 > 1))

@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
 @testable import LockstepFabric
 
 /// Nodes with several pollers, also such as have different numbers of them.

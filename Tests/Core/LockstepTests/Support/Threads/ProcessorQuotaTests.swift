@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 
 @Suite("Processor quotas")
 struct ProcessorQuotaTests {

@@ -2,6 +2,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 @Suite("Ready sets")
 struct ReadySetTests {

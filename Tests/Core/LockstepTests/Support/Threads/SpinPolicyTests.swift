@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 private let microsecond: Int64 = 1000
 private let millisecond: Int64 = 1_000_000

@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
 
 private enum Caller {
     @TaskLocal static var name = "none"

@@ -3,6 +3,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("The poller watchdog", .timeLimit(.minutes(1)))
 struct WatchdogTests {

@@ -1,0 +1,153 @@
+import DequeModule
+import Synchronization
+
+/// The channel through which any task of a client calls a group.
+final class ClientChannel: ClientCalling {
+    /// The limit of unanswered updates; a caller that reaches it suspends until the oldest is answered.
+    private static let begunMax = 256
+
+    let core: ClientCore
+    let group: GroupID
+    let session: ClientSession
+    private let schema: ActorSchema
+    /// The calls that were begun and not yet awaited.
+    private let begun = Mutex<Deque<PendingReply>>([])
+    /// The number of the next update.
+    private let nextSequence = Mutex<UInt64>(0)
+
+    init(
+        _ core: ClientCore, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changes: ChangeFeed,
+        decode: @escaping @Sendable ([UInt8]) throws -> any Sendable
+    ) {
+        self.core = core
+        self.group = group
+        self.schema = schema
+        let bytes = WireWriter.bytes(ofPlain: schema)
+        session = ClientSession(group, policy, schema: bytes, changes: ClientChanges(changes, decode: decode))
+    }
+
+    // Closes the session when the last handle is released.
+    deinit { submit(.close, PendingReply(), deadline: core.configuration.callTimeout.deadline) }
+
+    var clientName: String { core.configuration.name }
+    var callTimeout: Duration { core.configuration.callTimeout }
+    var silence: Int64 { session.silence }
+    var members: [View.Member] { core.orders.members }
+
+    func open() async throws {
+        guard session.schema.count <= ClientLimit.changeBytesMax else {
+            throw LockstepError(
+                .messageTooLarge,
+                "The description of the actor takes \(session.schema.count) bytes; the limit for a client is \(ClientLimit.changeBytesMax). Split the actor."
+            )
+        }
+        let reply = PendingReply(onCancel: .ends)
+        submit(.open(nonce: randomNumber()), reply)
+        _ = try await reply.value(as: ClientAnswer.self)
+    }
+
+    private func submit(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64? = nil) {
+        let deadline = deadline ?? core.configuration.callTimeout.deadline
+        core.orders.give(.submit(ClientCall(content, reply, in: session, deadline: deadline)))
+    }
+
+    func abandon() { core.orders.give(.abandon(session)) }
+
+    // MARK: - Calls
+
+    func send(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) throws -> ClientUpdate {
+        try Task.checkCancellation()
+        let reply = PendingReply()
+        let arguments = try encode(arguments)
+        // Under the lock, so that the thread gets updates in the order of their numbers.
+        let sequence = nextSequence.withLock { next in
+            defer { next += 1 }
+            submit(
+                .update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
+            return next
+        }
+        return ClientUpdate(reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) })
+    }
+
+    private static func deadline(_ timeout: Int64) -> Int64? {
+        timeout == .max ? nil : now().deadline(after: timeout)
+    }
+
+    func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome {
+        let reply = PendingReply(onCancel: .ends)
+        submit(.outcome(of: call), reply, deadline: Self.deadline(timeout))
+        return try WireReader.value(in: try await reply.value(as: ClientAnswer.self).outcome.value)
+    }
+
+    nonisolated(nonsending) func begin(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> ClientUpdate {
+        let first = begun.withLock { begun in
+            while begun.first?.isAnswered == true { begun.removeFirst() }
+            return begun.count >= Self.begunMax ? begun.first : nil
+        }
+        // In a task of its own, so that cancelling this one does not end that call.
+        // The caller of that update gets its error.
+        if let first { await Task { _ = try? await first.value(as: ClientAnswer.self) }.value }
+        let update = try send(method, within: timeout, arguments)
+        begun.withLock { $0.append(update.reply) }
+        return update
+    }
+
+    nonisolated(nonsending) func ask(
+        _ member: View.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [UInt8] {
+        let target = member.map { ClientQuestion.Target.one($0.incarnation) } ?? .any
+        let reply = try begin(target, method, consistency, within: timeout, arguments)
+        return try await reply.value(as: ClientAnswer.self).outcome.value
+    }
+
+    nonisolated(nonsending) func ask(
+        _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [UInt8] {
+        let reply = try begin(.any, method, .linearizable, at: point, within: timeout, arguments)
+        return try await reply.value(as: ClientAnswer.self).outcome.value
+    }
+
+    nonisolated(nonsending) func askAll(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [MemberAnswer] {
+        try await begin(.all, method, .linearizable, within: timeout, arguments).value()
+    }
+
+    private func begin(
+        _ target: ClientQuestion.Target, _ method: UInt32, _ consistency: Consistency, at point: PastPoint? = nil,
+        within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) throws -> PendingReply {
+        try Task.checkCancellation()
+        let kind = schema.method(numbered: method)?.kind
+        guard kind == .query || target != .any && kind == .direct else {
+            throw LockstepError(
+                .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."
+            )
+        }
+        let isQuery = kind == .query
+        let question = ClientQuestion(
+            target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, point: point, method: method,
+            arguments: try encode(arguments))
+        let reply = PendingReply(onCancel: isQuery ? .ends : .leavesUnknown)
+        submit(.ask(question), reply, deadline: Self.deadline(timeout))
+        return reply
+    }
+
+    private func encode(_ arguments: (inout CallArguments) throws -> Void) throws -> [UInt8] {
+        var call = CallArguments()
+        try call.addAll(arguments, within: core.orders.valueLimit.withLock { $0 })
+        return call.bytes
+    }
+
+    // MARK: - Changes
+
+    func watch(after version: UInt64?) -> ChangeFeed {
+        if session.changes.begin(after: version) { submit(.watch, PendingReply(), deadline: .max) }
+        return session.changes.feed
+    }
+}

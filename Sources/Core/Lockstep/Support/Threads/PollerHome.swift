@@ -1,9 +1,0 @@
-/// The location of a poller and of its memory.
-package struct PollerHome: Sendable, Hashable {
-    /// The poller's NUMA node; nil if the scheduler places the poller.
-    var numaNode: Int?
-
-    package init(numaNode: Int? = nil) {
-        self.numaNode = numaNode
-    }
-}

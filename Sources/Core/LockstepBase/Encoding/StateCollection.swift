@@ -1,0 +1,110 @@
+/// A collection for large replicated state, which keeps its own hash up to date. `LockstepCollections` has such types.
+///
+/// Lockstep hashes a conforming value by its ``digest`` alone, also inside another value. A snapshot or a state transfer writes
+/// a property of such a type element by element. The encoding is that of the standard collection of the same ``shape``, so
+/// either type can read what the other has written. Later snapshots write only the elements that have changed.
+public protocol StateCollection: RandomAccessCollection, WireCodable, Sendable {
+    /// The part of an element that identifies it: the key in a map, the element of a set, or the index in an array.
+    associatedtype Key: Encodable
+    /// A point in the history of a collection. It should keep no element in memory.
+    associatedtype Revision: Sendable
+
+    /// The standard collection whose encoding this type has.
+    static var shape: StateCollectionShape { get }
+
+    /// A hash of all elements, which is the same in every process for equal collections. Reading it takes constant time.
+    /// ``StateHasher/digest(seed:_:)`` hashes one element.
+    var digest: UInt64 { get }
+
+    /// The present point in the collection's history. Reading it takes constant time.
+    var revision: Revision { get }
+
+    /// Creates an empty collection.
+    init()
+
+    /// Returns the elements that the collection had at a revision too, in ascending order; nil if it cannot tell.
+    func unchangedRuns(since revision: Revision) -> [UnchangedRun]?
+
+    /// Returns the key of the element that has `offset` elements before it.
+    static func key(of element: Element, at offset: Int) -> Key
+
+    /// Writes an element as one value; for a map, as a key and then a value.
+    static func write(_ element: Element, to writer: inout WireWriter) throws
+
+    /// Reads an element and adds it. Returns false if a set or a map has that element or key already.
+    mutating func add(from reader: inout WireReader) throws -> Bool
+}
+
+/// Consecutive elements of a ``StateCollection`` that had the same values, and were consecutive, at an earlier revision.
+public struct UnchangedRun: Sendable, Equatable {
+    /// The offsets of the elements from the start of the collection. The range is not empty.
+    public let offsets: Range<Int>
+    /// The offset that the first element had then, in an array. The elements of a map or a set are found by their keys.
+    public let formerOffset: Int?
+
+    /// Creates a run.
+    public init(_ offsets: Range<Int>, formerOffset: Int? = nil) {
+        self.offsets = offsets
+        self.formerOffset = formerOffset
+    }
+}
+
+/// The encoded form of a ``StateCollection``, with the types of its contents.
+public enum StateCollectionShape {
+    /// The form of an `Array`.
+    case array(Any.Type)
+    /// The form of a `Set`.
+    case set(Any.Type)
+    /// The form of a `Dictionary`.
+    case map(key: Any.Type, value: Any.Type)
+
+    package var tag: WireTag {
+        switch self {
+        case .array: .array
+        case .set: .set
+        case .map: .map
+        }
+    }
+}
+
+extension StateCollection {
+    /// Writes all elements. The elements of a set or a map are sorted by their bytes, like those of the standard types.
+    public func write(to writer: inout WireWriter) throws {
+        guard !writer.unifiesNaN else { return try [UInt64(count), digest].write(to: &writer) }
+        guard Self.shape.tag != .array else {
+            return try writer.writeContainer(.array, count: count) { writer in
+                for element in self { try Self.write(element, to: &writer) }
+            }
+        }
+        // No encoded key is the beginning of another, so entries sort as their keys do.
+        var sorter = try WireSorter(writer, count: count)
+        for element in self { try sorter.add(key: { try Self.write(element, to: &$0) }) }
+        try sorter.append(to: &writer, as: Self.shape.tag, type: Self.self)
+    }
+
+    /// Reads a collection of this type's shape.
+    public init(wire reader: inout WireReader) throws {
+        self.init()
+        let start = reader.offset
+        switch (try reader.readPresentHead(), Self.shape) {
+        case (.array(let count), .array), (.set(let count), .set), (.map(let count), .map):
+            try reader.readContents { for _ in 0..<count { try addNew(from: &$0) } }
+        case (.bytes(let count), .array): for byte in try reader.readRaw(count) { try add(byte: byte) }
+        case (let head, let shape):
+            throw reader.unexpected(head, expected: "a value of the kind \(shape.tag)", at: start)
+        }
+    }
+
+    package mutating func addNew(from reader: inout WireReader) throws {
+        let start = reader.offset
+        guard try add(from: &reader) else { throw WireError.unordered(offset: start) }
+    }
+
+    /// Adds an element of a standard array of bytes, in which elements have no heads.
+    mutating func add(byte: UInt8) throws {
+        try WireWriter.bytes(of: byte).withUnsafeBytes { bytes in
+            var reader = WireReader(bytes)
+            try addNew(from: &reader)
+        }
+    }
+}

@@ -1,0 +1,29 @@
+/// A function that returns the actor's calls inside the arguments of a message between shards.
+package typealias InnerCalls = @Sendable (UnsafeRawBufferPointer) throws -> [(method: UInt32, arguments: [UInt8])]
+
+/// The types of a method's parameters. Schemas are compared by the names of their types, so any two values are equal.
+package struct ParameterTypes: Sendable, Hashable {
+    package var types: [any (Decodable & Sendable).Type] = []
+    package var innerCalls: InnerCalls?
+
+    private static let plainTypes: [Any.Type] = [
+        Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
+        String.self, [UInt8].self, Blob.self,
+    ]
+
+    /// True if all types decode all that they encode, in every build.
+    package var arePlain: Bool {
+        types.allSatisfy { type in Self.plainTypes.contains { $0 == type } || isFoundationData(type) }
+    }
+
+    /// Decodes the arguments of a call and drops them.
+    package func check(_ arguments: UnsafeRawBufferPointer) throws {
+        var reader = WireReader(arguments)
+        for type in types { _ = try reader.read(type) }
+        try reader.finish()
+    }
+
+    package static func == (one: Self, other: Self) -> Bool { true }
+
+    package func hash(into hasher: inout Hasher) {}
+}

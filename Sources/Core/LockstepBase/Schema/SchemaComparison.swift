@@ -1,0 +1,99 @@
+extension ActorSchema {
+    /// Returns the reason why members with these two schemas cannot be in one group, in words; nil if they can.
+    ///
+    /// A method or a property that only one of them has is no difference.
+    package func difference(from other: ActorSchema, here: String, there: String) -> String? {
+        difference(from: other, here: here, there: there, rules(beside: other))
+            ?? changedDefault(from: other, here: here, there: there) ?? other.changedDefault(
+                from: self, here: there, there: here)
+            ?? unevenForms(from: other, here: here, there: there)
+            ?? other.unevenForms(from: self, here: there, there: here)
+    }
+
+    /// Returns the reason why a client with this schema cannot call a member, in words; nil if it can.
+    package func difference(asClientOf member: ActorSchema, named name: String) -> String? {
+        difference(from: member, here: "the client", there: name, rules(beside: member))
+            ?? member.changedDefault(from: self, here: name, there: "the client")
+    }
+
+    /// Returns the reason why this release cannot read the values that another release has stored, in words; nil if it can.
+    package func difference(fromDisk former: ActorSchema) -> String? {
+        // A member may roll back until the group's level has risen, and no call has had a new case until then.
+        let rules = TypeComparison.Rules(
+            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true)
+        return difference(from: former, here: "this release", there: "the disk", rules)
+            ?? StateUpgrade.loss(reading: former, by: self)
+    }
+
+    private func rules(beside other: ActorSchema) -> TypeComparison.Rules {
+        TypeComparison.Rules(allowsMoreCasesHere: level > other.level, allowsMoreCasesThere: other.level > level)
+    }
+
+    private func changedDefault(from other: ActorSchema, here: String, there: String) -> String? {
+        changedDefaults(since: other).first.map {
+            "\($0.name) has other default values on \(here) than on \(there); keep them, and add new parameters last"
+        }
+    }
+
+    /// Describes a method of which two replicas would write one call, such as a timer, in two forms.
+    private func unevenForms(from other: ActorSchema, here: String, there: String) -> String? {
+        for method in methods where method.shorterForms != nil {
+            let isEven = other.heirs(of: method).allSatisfy { same in
+                zip(method.numbers.reversed(), same.numbers.reversed()).allSatisfy { $0 == $1 }
+            }
+            if isEven { continue }
+            return
+                "\(method.name) has defaults for other parameters on \(here) than on \(there); keep them, and add new parameters last"
+        }
+        return nil
+    }
+
+    private func difference(from other: ActorSchema, here: String, there: String, _ rules: TypeComparison.Rules)
+        -> String?
+    {
+        guard type == other.type else { return "it is \(type) on \(here), and \(other.type) on \(there)" }
+        var types = TypeComparison(self, other, here: here, there: there, rules)
+        let others = other.methodsByNumber
+        for method in methods.flatMap(\.forms) {
+            guard let same = others[method.number] else { continue }
+            if let difference = method.difference(from: same, &types) { return difference }
+        }
+        for (name, type) in properties.sorted(by: { $0.key < $1.key }) {
+            guard let same = other.properties[name] else { continue }
+            if let difference = types.difference(type, same, of: "property \(name)") { return difference }
+        }
+        return nil
+    }
+}
+
+extension ActorSchema.Method {
+    fileprivate func difference(from other: ActorSchema.Method, _ types: inout TypeComparison) -> String? {
+        let here = types.here
+        let there = types.there
+        if names.isDisjoint(with: other.names) {
+            return "\(name) on \(here) and \(other.name) on \(there) have the same number; rename one of them"
+        }
+        if kind != other.kind {
+            return "\(name) is \(kind.phrase) on \(here), and \(other.kind.phrase) on \(there)"
+        }
+        for (index, (type, same)) in zip(signature, other.signature).enumerated() {
+            let part = index == signature.count - 1 ? "result" : "argument \(index + 1)"
+            if let difference = types.difference(type, same, of: "\(name) \(part)") { return difference }
+        }
+        guard let failure, let same = other.failure else { return nil }
+        return types.difference(failure, same, of: "\(name) error")
+    }
+
+    /// The names of the method in all releases.
+    private var names: Set<String> { Set([name, oldName ?? name]) }
+}
+
+extension ActorSchema.Method.Kind {
+    fileprivate var phrase: String {
+        switch self {
+        case .update: "an update"
+        case .query: "a query"
+        case .direct: "a direct method"
+        }
+    }
+}

@@ -1,0 +1,113 @@
+/// Chooses the fewest moves after which the replicas of each group are as far apart as they can be, and the members' loads are even.
+///
+/// All members compute the same moves. Members are named by rank, and each group gets at most one move at a time.
+package struct Rebalancing {
+    /// The most replicas that a member receives at the same time.
+    static let incomingMax = 512
+
+    /// A group whose replicas may move.
+    package struct Group {
+        package let name: String
+        /// The number of replicas that the group should have.
+        package let count: Int
+        package let replicas: [Int]
+        /// The members that could take a replica.
+        package let spares: [Int]
+
+        package init(name: String, count: Int, replicas: [Int], spares: [Int]) {
+            self.name = name
+            self.count = count
+            self.replicas = replicas
+            self.spares = spares
+        }
+    }
+
+    package struct Move: Equatable {
+        package let group: String
+        package let from: Int
+        /// Nil if the group has one replica too many.
+        package let to: Int?
+    }
+
+    private let sharing: [[Int]]
+    private var loads: [Int]
+    private var incoming: [Int]
+    private var moves: [Move] = []
+
+    /// - Parameters:
+    ///   - loads: The replicas of all groups, as they will be after the moves that have begun.
+    ///   - incoming: The replicas that are on their way to each member.
+    package static func moves(
+        of groups: [Group], among members: [View.Member], loads: ReplicaLoads, incoming: ReplicaLoads
+    )
+        -> [Move]
+    {
+        var plan = Rebalancing(
+            sharing: members.map { member in members.map(member.sharing) },
+            loads: members.map { loads[$0.incarnation] }, incoming: members.map { incoming[$0.incarnation] })
+        let rest = groups.filter { !plan.repair($0) }
+        plan.level(rest)
+        return plan.moves
+    }
+
+    /// Returns the cost of a replica on `member` beside the replicas other than `former`.
+    private func cost(of member: Int, in group: Group, without former: Int) -> Int {
+        group.replicas.reduce(0) { $1 == former ? $0 : $0 + sharing[member][$1] }
+    }
+
+    /// Returns the amount by which a move takes the replicas of a group further apart.
+    private func gain(_ group: Group, from: Int, to: Int) -> Int {
+        cost(of: from, in: group, without: from) - cost(of: to, in: group, without: from)
+    }
+
+    private mutating func add(_ group: Group, from: Int, to: Int?) {
+        moves.append(Move(group: group.name, from: from, to: to))
+        loads[from] -= 1
+        if let to {
+            loads[to] = loads[to] + 1
+            incoming[to] = incoming[to] + 1
+        }
+    }
+
+    /// Drops a surplus replica, or moves one away from a zone, rack or host that it shares. Returns false if there is no such move.
+    private mutating func repair(_ group: Group) -> Bool {
+        if group.replicas.count > group.count {
+            let worth = { [self] (member: Int) in (cost(of: member, in: group, without: member), loads[member]) }
+            if let from = group.replicas.max(by: { worth($0) < worth($1) }) { add(group, from: from, to: nil) }
+            return true
+        }
+        var best: (worth: (gain: Int, gap: Int), from: Int, to: Int)?
+        for from in group.replicas {
+            for to in group.spares where incoming[to] < Self.incomingMax {
+                let worth = (gain(group, from: from, to: to), loads[from] - loads[to])
+                if worth > best?.worth ?? (0, .max) { best = (worth, from, to) }
+            }
+        }
+        if let best { add(group, from: best.from, to: best.to) }
+        return best != nil
+    }
+
+    /// Moves replicas from the fullest members to the emptiest, as long as their loads differ by two or more.
+    private mutating func level(_ groups: [Group]) {
+        var held = loads.indices.map { member in groups.indices.filter { groups[$0].replicas.contains(member) } }
+        var takers = Array(loads.indices)
+        while let to = takers.min(by: { loads[$0] < loads[$1] }) {
+            let givers = loads.indices.filter { loads[$0] >= loads[to] + 2 }.sorted {
+                (loads[$1], $0) < (loads[$0], $1)
+            }
+            var found: (from: Int, index: Int)?
+            for from in givers where found == nil && incoming[to] < Self.incomingMax {
+                let index = held[from].first {
+                    gain(groups[$0], from: from, to: to) >= 0 && groups[$0].spares.contains(to)
+                }
+                found = index.map { (from, $0) }
+            }
+            guard let (from, index) = found else {
+                takers.removeAll { $0 == to }
+                continue
+            }
+            add(groups[index], from: from, to: to)
+            for member in groups[index].replicas { held[member].removeAll { $0 == index } }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+/// The numbers of a replica that can be read without hashing or copying its state.
+public struct ReplicaFigures: Sendable {
+    /// The number of updates that the state contains.
+    public internal(set) var updates: UInt64 = 0
+    /// A counter of updates for rates. Unlike ``updates`` it counts each call of a batch, and so it differs between replicas
+    /// that began at different times.
+    public internal(set) var calls: UInt64 = 0
+    /// The number of elements in the collections among the actor's stored properties.
+    public internal(set) var entries = 0
+    /// The number of queries that the replica has answered.
+    public internal(set) var queries = 0
+    /// The number of calls that ran for over 5 milliseconds.
+    public internal(set) var slowUpdates = 0
+    /// The first difference that an audit has found between replicas.
+    public internal(set) var divergence: Divergence?
+    package var locks: [LockStatus] = []
+    /// The numbers of an actor that is ``GaugeReporting``.
+    public internal(set) var gauges: [GaugeTable] = []
+
+    package init(
+        updates: UInt64 = 0, calls: UInt64 = 0, entries: Int = 0, queries: Int = 0, slowUpdates: Int = 0,
+        divergence: Divergence? = nil, locks: [LockStatus] = [], gauges: [GaugeTable] = []
+    ) {
+        self.updates = updates
+        self.calls = calls
+        self.entries = entries
+        self.queries = queries
+        self.slowUpdates = slowUpdates
+        self.divergence = divergence
+        self.locks = locks
+        self.gauges = gauges
+    }
+}
+
+/// A lock, a semaphore or an election that is held.
+public struct LockStatus: Sendable, Equatable, Encodable {
+    /// The limits of the locks that a group reports, and of the names in each list of a lock.
+    package static let (countMax, namesMax) = (100, 20)
+
+    /// The name of the lock.
+    public let name: String
+    /// The number of tasks that may hold the lock at once.
+    public let capacity: Int
+    /// The names of the nodes and clients that hold the lock, at most 20.
+    public let holders: [String]
+    /// The names of the first 20 waiters, in their order.
+    public let waiters: [String]
+    /// The number of all waiters.
+    public let waiting: Int
+
+    package init(name: String, capacity: Int, holders: [String], waiters: [String], waiting: Int) {
+        self.name = name
+        self.capacity = capacity
+        self.holders = holders
+        self.waiters = waiters
+        self.waiting = waiting
+    }
+}

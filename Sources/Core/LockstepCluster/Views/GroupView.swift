@@ -1,0 +1,34 @@
+/// The replicas of a group in a view, equal on all of them.
+public struct GroupView: Sendable, Hashable {
+    /// The number of the view. Views in which the group was not active are skipped.
+    public let number: UInt64
+    /// The replicas, in rank order.
+    public let replicas: [View.Member]
+    /// The change of replicas since the last view in which the group was active. Joining replicas are about to get the
+    /// state. A demoted replica counts as silent here, since both may still run and act.
+    public let change: View.Change
+
+    /// The members that are no longer replicas, for any reason, in rank order.
+    public var gone: [View.Member] { change.gone }
+    /// The members that were not replicas before.
+    public var joined: [View.Member] { change.joined }
+
+    /// - Parameters:
+    ///   - view: The view of the cluster, which is not its first.
+    ///   - replicas: The replicas in it.
+    ///   - former: The replicas of the last view in which the group was active, by incarnation.
+    ///   - changes: How the cluster's views have changed since then; nil if that was the view before.
+    package init?(_ view: View, _ replicas: [View.Member], former: Set<UInt64>, changes: [View.Change]? = nil) {
+        guard let change = view.change, !former.isEmpty else { return nil }
+        let changes = changes ?? [change]
+        func gone(_ members: KeyPath<View.Change, [View.Member]>) -> [View.Member] {
+            changes.flatMap { $0[keyPath: members] }.filter { former.contains($0.incarnation) }
+        }
+        number = view.number
+        self.replicas = replicas
+        self.change = View.Change(
+            time: change.time, joined: replicas.filter { !former.contains($0.incarnation) },
+            left: gone(\.left), failed: gone(\.failed), silent: gone(\.silent) + gone(\.slow)
+        )
+    }
+}

@@ -1,0 +1,25 @@
+import LockstepFabric
+
+/// The properties of a node that other members use to decide on views and placements.
+@Wire
+package struct NodeTraits: Sendable, Hashable, Codable {
+    package var role = NodeRole.member
+    package var labels = NodeLabels()
+    /// Nodes with equal hosts can share memory.
+    package var host = HostIdentity.own
+    /// The way in which RDMA reaches the node, if it does.
+    package var rdma: RDMAReach?
+    /// The number of the node's pollers.
+    package var pollers = 1
+    /// True if the node was excluded, and has come back without a restart.
+    package var hasRejoined = false
+
+    package init() {}
+
+    package init(_ role: NodeRole, _ labels: NodeLabels) {
+        self.role = role
+        self.labels = labels
+    }
+
+    var isValid: Bool { labels.isValid && SharedMemoryRegion.isPollerCount(pollers) }
+}

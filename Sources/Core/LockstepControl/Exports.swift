@@ -1,0 +1,2 @@
+// Every file of this module uses the layers below it.
+@_exported import LockstepCluster

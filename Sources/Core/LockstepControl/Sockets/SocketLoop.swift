@@ -1,0 +1,246 @@
+import CLockstep
+import Glibc
+import Logging
+
+/// A loop that sleeps until a connection, a listener, an order or a deadline needs it. The mesh, the registrar, the
+/// server of clients and the client are such loops; each supplies only the meaning of its messages and orders.
+///
+/// No peer can hold up the loop: a peer that is silent, does not read, or breaks a rule loses its connection. A turn
+/// takes no longer with many idle connections than with few.
+package protocol SocketLoop: AnyObject {
+    associatedtype Message: ControlMessage
+    associatedtype Link: SocketLink<Message>
+    associatedtype Order: Sendable
+
+    /// The most messages that one connection delivers before the others are served.
+    static var messagesPerTurn: Int { get }
+
+    var sockets: SocketSet<Message, Link, Order> { get }
+    /// The time at which ``finishTurn()`` has work even if nothing arrives.
+    var deadline: Int64? { get }
+
+    /// Makes a connection of an incoming socket, and passes it to ``admit(_:limit:among:)``.
+    func accept(_ incoming: IncomingSocket)
+    /// Sends the first message to a called peer that has proved the key.
+    func introduce(on link: Link)
+    func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlFlaw)
+    /// Sends held-back messages on a connection that may have room again.
+    func resumeSending(on link: Link)
+    /// Ends a connection whose peer has broken a rule.
+    func object(to flaw: ControlFlaw, of link: Link)
+    /// Removes a connection from ``sockets`` and closes it. A second call does nothing.
+    func close(_ link: Link)
+    func follow(_ order: Order)
+    /// Acts on the changes of a turn, and on the time.
+    func finishTurn()
+}
+
+extension SocketLoop {
+    static var messagesPerTurn: Int { 1 }
+    package var deadline: Int64? { nil }
+    package func accept(_ incoming: IncomingSocket) {}
+    package func introduce(on link: Link) {}
+    package func resumeSending(on link: Link) {}
+    package func object(to flaw: ControlFlaw, of link: Link) { reject(link, for: flaw) }
+    func finishTurn() {}
+
+    // MARK: - Turning
+
+    /// Hands the loop to a new thread. From then on, other threads may only give it orders.
+    package func start(thread name: String) throws(RendezvousError) -> BlockingThread {
+        nonisolated(unsafe) let run = { while self.turn() {} }
+        return try .make(name: name) { run() }
+    }
+
+    /// The time at which the loop wakes by itself; nil at rest.
+    package var nextDeadline: Int64? {
+        let next = sockets.listeners.reduce(min(deadline ?? .max, sockets.nextCheck)) { min($0, $1.restsUntil ?? .max) }
+        return next == .max ? nil : next
+    }
+
+    /// Sleeps until there is work, and does it. Returns false once ``sockets`` is closed. In a simulation it never sleeps.
+    package func turn() -> Bool { turn(serving: sockets.wait(until: nextDeadline)) }
+
+    /// Does the work of a turn, after a wait that has found some numbers of ``sockets`` ready.
+    func turn(serving numbers: some Sequence<UInt64>) -> Bool {
+        let ready = numbers.sorted()
+        if ready.first == 0 { sockets.orders.wake.clear() }
+        // Connections come before listeners: a node that returns must not find its former connection.
+        for number in ready { if let link = sockets[number] { serve(link) } }
+        for index in sockets.listeners.indices where ready.contains(UInt64(index + 1)) {
+            for incoming in sockets.listeners[index].acceptAll() { accept(incoming) }
+        }
+        for order in sockets.orders.take() where sockets.isOpen { follow(order) }
+        closeExpired()
+        if sockets.isOpen { finishTurn() }
+        return sockets.isOpen
+    }
+
+    private func serve(_ link: Link) {
+        for _ in 0..<Self.messagesPerTurn { guard receiveNext(from: link) else { break } }
+        // Between hosts, a readable socket may also mean room to send.
+        watch(link, isIntact: link.connection.flush())
+        if link.connection.socket != nil { resumeSending(on: link) }
+    }
+
+    /// Handles one arrival, and returns true if another may follow.
+    private func receiveNext(from link: Link) -> Bool {
+        switch link.connection.receive() {
+        case .nothing: return false
+        case .proven: introduce(on: link)
+        case .end(nil): close(link)
+        case .end(let flaw?): object(to: flaw, of: link)
+        case .message(let message, let descriptor):
+            do { try receive(message, descriptor, from: link) } catch { object(to: error, of: link) }
+        }
+        return link.connection.socket != nil
+    }
+
+    private func closeExpired() {
+        let now = lockstep_monotonic_ns()
+        guard sockets.nextCheck <= now else { return }
+        sockets.nextCheck = .max
+        for link in sockets.links {
+            watch(link, isIntact: now < link.expiry && (now < link.connection.retryAt || link.connection.flush()))
+        }
+    }
+
+    private func watch(_ link: Link, isIntact: Bool) {
+        if !isIntact || !sockets.watch(link) { close(link) }
+    }
+
+    // MARK: - Connections
+
+    /// Serves a connection from now on.
+    package func add(_ link: Link) {
+        sockets.insert(link)
+        watch(link, isIntact: true)
+    }
+
+    /// Serves an incoming connection of this user. Above the limit, the oldest incoming connection that has not proved
+    /// the key is rejected, which may be the new one.
+    package func admit(_ link: Link, limit: Int, among isCounted: (Link) -> Bool = { _ in true }) {
+        add(link)
+        // A socket whose owner is unknown counts as another user's.
+        guard (try? link.connection.socket?.peer().user) == getuid() else {
+            return reject(
+                link, .otherUser, "\(sockets.owner) belongs to user \(getuid()): run this process as that user.")
+        }
+        guard sockets.links.count > limit, case let links = sockets.links.filter(isCounted), links.count > limit else {
+            return
+        }
+        reject(
+            links.first { $0.connection.handshake.role == .called && !$0.connection.handshake.isProven } ?? link,
+            .tooMany,
+            "\(sockets.owner) has \(limit) connections: call another node, or end unneeded processes.")
+    }
+
+    /// Sends a message, or closes the connection if it is broken or its peer has left too much unread.
+    package func send(_ message: Message, with descriptor: Descriptor? = nil, on link: Link) {
+        watch(link, isIntact: link.connection.send(message, with: descriptor))
+    }
+
+    /// Closes a connection, and gives the reason to the peer and to the log.
+    package func reject(_ link: Link, _ code: RejectCode, _ sentence: String) {
+        let sentence = sentence.cutToSentence
+        sockets.rejections.note(process: link.connection.process, told: sentence)
+        _ = link.connection.send(.reject(code, sentence: sentence))
+        close(link)
+    }
+
+    func reject(_ link: Link, for flaw: ControlFlaw) {
+        let owner = sockets.owner
+        let mend = "Run the same version of Lockstep in all processes."
+        switch flaw {
+        case .malformed(let flaw):
+            reject(link, .malformed, "\(owner) cannot read a message of this process: \(flaw). \(mend)")
+        case .otherVersion(let theirs):
+            let ours = ControlLimit.wireVersion
+            reject(link, .version, "\(owner) speaks version \(ours) and this process version \(theirs). \(mend)")
+        case .otherKey:
+            reject(link, .otherKey, "\(owner) and this process have different keys: give both the same key.")
+        }
+    }
+}
+
+/// The orders, listeners and connections of a ``SocketLoop``. They are numbered in this order, from 0.
+package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>, Order: Sendable> {
+    package let orders: OrderQueue<Order>
+    /// The open connections, oldest first. The fixed order lets a simulation repeat.
+    package private(set) var links: [Link] = []
+    var isOpen: Bool { ready != nil }
+    /// A descriptor that is readable when the loop has work; -1 once the set is closed.
+    var descriptor: Int32 { ready?.descriptor.number ?? -1 }
+    fileprivate(set) var listeners: [any ControlListener]
+    /// The subject of the sentences that rejected peers receive.
+    fileprivate let owner: String
+    fileprivate var rejections: RejectionLog
+    /// No connection expires or retries before this time.
+    fileprivate(set) var nextCheck = Int64.max
+    private var ready: ReadySet?
+    private var linksByNumber: [UInt64: Link] = [:]
+    private var lastNumber: UInt64
+
+    package init(
+        of name: String, in cluster: String, listeners: [any ControlListener] = [], logger: Logger
+    ) throws(RendezvousError) {
+        (orders, ready) = (try OrderQueue(), try ReadySet())
+        self.listeners = listeners
+        owner = "\"\(name)\" of cluster \"\(cluster)\" (process \(getpid()))"
+        rejections = RejectionLog(logger)
+        lastNumber = UInt64(listeners.count)
+        guard ready?.watch(.init(pollfd(reading: orders.wake.reader)), as: 0) == true else {
+            throw .system(call: "epoll_ctl", errno: errno)
+        }
+    }
+
+    deinit { close() }
+
+    package subscript(number: UInt64) -> Link? { linksByNumber[number] }
+
+    /// Stops watching a connection, which must happen before it is closed. Returns false if it was removed before.
+    package func remove(_ link: Link) -> Bool {
+        guard linksByNumber.removeValue(forKey: link.connection.number) != nil else { return false }
+        _ = ready?.watch(nil, as: link.connection.number)
+        links.removeAll { $0 === link }
+        return true
+    }
+
+    /// Closes all sockets, which ends the loop. Returns the orders that the loop has not taken.
+    @discardableResult
+    package func close() -> [Order] {
+        for link in links { link.connection.close() }
+        ready = nil
+        links = []
+        linksByNumber = [:]
+        listeners = []
+        return orders.close()
+    }
+
+    fileprivate func insert(_ link: Link) {
+        lastNumber += 1
+        link.connection.number = lastNumber
+        links.append(link)
+        linksByNumber[lastNumber] = link
+    }
+
+    /// Updates the events and the time that a connection waits for. Returns false if it cannot be watched.
+    fileprivate func watch(_ link: Link) -> Bool {
+        guard link.connection.socket != nil else { return false }
+        nextCheck = min(nextCheck, link.expiry, link.connection.retryAt)
+        return ready?.watch(.init(link.connection.polled), as: link.connection.number) == true
+    }
+
+    /// Sleeps until the deadline at most, and returns the numbers that are ready.
+    func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
+        guard let ready else { return [] }
+        var deadline = deadline
+        for index in listeners.indices {
+            listeners[index].endRestIfDue()
+            if !ready.watch(.init(listeners[index].polled), as: UInt64(index + 1)) {
+                deadline = min(deadline ?? .max, lockstep_monotonic_ns() + ControlLimit.retryNanosecondsMax)
+            }
+        }
+        return ready.wait(until: deadline)
+    }
+}

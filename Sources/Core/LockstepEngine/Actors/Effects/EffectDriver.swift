@@ -1,0 +1,123 @@
+import LockstepFabric
+import Logging
+
+/// Drives a group's timers and effects, on the one member that runs them.
+///
+/// The driver lives on the poller's thread. The member that takes over repeats its work, so it keeps nothing that the
+/// replicas do not have.
+package final class EffectDriver {
+    private let queue: SendQueue
+    private let worker: EffectWorker
+    private let tasks: PollerTasks
+    private let loggedArguments: LoggedArguments
+    /// True while this member runs the group's effects.
+    private(set) var runsEffects = false
+    /// The outbox's jobs that this member has begun, each with its number.
+    private var begun: [Outbox.Job.Key: (number: Int, task: Task<Void, Never>)] = [:]
+    private var begunEver = 0
+    /// The pause before a full ring is tried again, in nanoseconds.
+    private let retryPause: Int64 = 1_000_000
+    /// True if the log has said in this view that timers wait.
+    private var hasWarned = false
+
+    package init(
+        queue: SendQueue, worker: EffectWorker, tasks: PollerTasks, loggedArguments: LoggedArguments = LoggedArguments()
+    ) {
+        self.loggedArguments = loggedArguments
+        self.queue = queue
+        self.worker = worker
+        self.tasks = tasks
+    }
+
+    /// Restarts the driver, and sets whether this member runs the effects from now on.
+    func setRunsEffects(_ runsEffects: Bool, of effects: inout Effects) {
+        stop()
+        self.runsEffects = runsEffects
+        hasWarned = false
+        effects.takeOver()
+    }
+
+    /// Proposes due timers and session expiries, and begins the effects that are ready; returns when to look again, on
+    /// the monotonic clock, nil if not before the next update.
+    func drive(_ effects: inout Effects) -> Int64? {
+        guard runsEffects else { return nil }
+        if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
+        guard let due = Self.nextDue(&effects) else { return nil }
+        let now = now()
+        guard due <= now else { return due }
+        guard proposeDue(&effects, at: now) else { return now + retryPause }
+        return Self.nextDue(&effects)
+    }
+
+    /// Proposes the timers and the ends of sessions that are due and were not proposed here; false if the ring had no room
+    /// for one. `now` is on the monotonic clock.
+    private func proposeDue(_ effects: inout Effects, at now: Int64) -> Bool {
+        var isFull = false
+        let present = worker.registry.pollers.clock.nanoseconds
+        effects.timers.proposeDue(at: now) { place, timer in
+            // A clock may have been set back meanwhile. No timer runs before its time in the group.
+            let stamp = max(present, timer.due.nanoseconds)
+            isFull = !propose { try .ofTimer(place, call: timer.call, stamp: stamp, sizeMax: sizeMax(for: timer.call)) }
+            return !isFull
+        }
+        effects.sessions.proposeDue(at: now) { key, heard in
+            isFull = isFull || !propose { try .ofSession(.due(key, heard: heard), stamp: present) }
+            return !isFull
+        }
+        return !isFull
+    }
+
+    /// Returns the size limit of a timer's message: 0 if its arguments must stay out of the log.
+    private func sizeMax(for call: [UInt8]) -> Int {
+        call.withUnsafeBytes { bytes in
+            guard let header = CallHeader(bytes) else { return queue.payloadMax }
+            // The timer meets the same error when it runs, and reports it then.
+            return (try? loggedArguments.check(header.arguments(in: bytes), of: header.method)) == nil
+                ? 0 : queue.payloadMax
+        }
+    }
+
+    /// Returns the due time of the next timer or end of a session that was not proposed here.
+    private static func nextDue(_ effects: inout Effects) -> Int64? {
+        guard let timer = effects.timers.nextDue() else { return effects.sessions.nextDue() }
+        return effects.sessions.nextDue().map { min($0, timer) } ?? timer
+    }
+
+    /// Cancels the task of a job whose work has left the outbox.
+    func noteDone(_ job: Outbox.Job.Key) { begun.removeValue(forKey: job)?.task.cancel() }
+
+    /// Cancels the running effects. Another member runs them, or this member in a later view.
+    func stop() {
+        for (_, task) in begun.values.sorted(by: { $0.number < $1.number }) { task.cancel() }
+        begun = [:]
+    }
+
+    private func begin(_ ready: [Outbox.Job]) {
+        for job in ready {
+            // An external effect may block its thread, which must not be the poller's.
+            let executor: any TaskExecutor = if case .effect = job { globalConcurrentExecutor } else { tasks }
+            begunEver += 1
+            begun[job.key] = (begunEver, Task(executorPreference: executor) { [worker] in await worker.work(on: job) })
+        }
+    }
+
+    /// Proposes a due timer or session expiry; returns false if the ring has no room.
+    private func propose(_ message: () throws -> CallArguments) -> Bool {
+        do {
+            if try queue.trySend(message(), for: .none) != nil { return true }
+            // The queue learns of free space only when the poller exchanges with it.
+            queue.mark()
+            return false
+        } catch {
+            // The group has ended here, or a replica cannot run the timer. It is proposed again in the next view.
+            if let error = error as? LockstepError, [.methodUnavailable, .decodingFailed].contains(error.code),
+                !hasWarned
+            {
+                hasWarned = true
+                worker.logger.warning(
+                    "timers wait until all replicas can run them", metadata: ["reason": "\(error.message)"])
+            }
+            return true
+        }
+    }
+}

@@ -1,0 +1,59 @@
+import Synchronization
+
+extension CallChannel {
+    /// Runs a query as of a point.
+    package nonisolated(nonsending) func answer<Value: Sendable>(_ query: OutgoingQuery, at point: PastPoint)
+        async throws
+        -> Value
+    {
+        guard let past = past.withLock({ $0 }), let clock = queue.clock else { throw LockstepError.notDurable(group) }
+        try await waitUntilStable(point, clock, deadline: query.deadline)
+        try past.ask(query, at: point)
+        return try await query.reply.value(
+            within: .nanoseconds(max(0, query.deadline - now())),
+            or:
+                "The log of \"\(group)\" was not replayed up to \(point) in time. Wait longer, or take snapshots more often."
+        ) {}
+    }
+
+    /// Waits until the live replica has run all updates before a point. They are committed then, and on this node's disk.
+    private func waitUntilStable(_ point: PastPoint, _ clock: HybridClock, deadline: Int64)
+        async throws
+    {
+        func lastUpdate(_ consistency: Consistency) async throws -> UpdateReceipt {
+            let waiter = StateWaiter { actor, reply in
+                if let actor = actor as? any ReplicatedActor { reply.succeed(actor.lastReceipt) }
+            }
+            try await look(waiter, consistency, deadline: deadline)
+            return try waiter.reply.outcome()
+        }
+        if try await point.isStable(after: lastUpdate(.local)) { return }
+        if case .time(let time) = point, case let pause = time - clock.present, pause > .zero {
+            guard pause.deadline < deadline else {
+                throw LockstepError(
+                    .historyUnavailable,
+                    "The group \"\(group)\" reaches \(point) in \(pause), after the query's deadline. Ask later.")
+            }
+            try await sleep(for: pause)
+        }
+        let last = try await lastUpdate(.linearizable)
+        if point.isStable(after: last) { return }
+        guard case .time(let time) = point else {
+            throw LockstepError(
+                .historyUnavailable,
+                "The group \"\(group)\" is at version \(last.version), before \(point). Ask for an earlier version.")
+        }
+        do {
+            try await queue.call(
+                .ofTick(to: max(time + .nanoseconds(1), clock.present)), deadline: deadline, returning: Void.self)
+        } catch let error as LockstepError where error.code == .outcomeUnknown {
+            // The caller has only asked a query.
+            try Task.checkCancellation()
+            throw LockstepError.unanswered
+        }
+    }
+}
+
+extension ReplicatedActor {
+    fileprivate nonisolated var lastReceipt: UpdateReceipt { actorSystem.receipt }
+}

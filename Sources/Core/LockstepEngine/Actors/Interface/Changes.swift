@@ -1,0 +1,160 @@
+/// The changes that a group's updates publish, as this node's replica executes them.
+///
+/// If the node is excluded and joins again, the sequence goes on with ``Publication/lagged(version:)``. It ends with an error when
+/// the node is out of the cluster for good.
+///
+/// ```swift
+/// for try await news in inventory.group.changes {
+///     switch news {
+///     case .change(let change, let version): print("\(version): \(change)")
+///     case .lagged(let version): print("something up to \(version) was missed")
+///     }
+/// }
+/// ```
+public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
+    let feed: ChangeFeed
+    let start: ChangeFeed.Position
+    /// The group that the sequence follows into the node's next incarnation; nil if the sequence ends with its feed.
+    var group: Group<Replica>?
+
+    /// A sequence of these changes that ends with an error as soon as the node is excluded.
+    package var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
+
+    /// Returns an iterator that starts at the beginning of the sequence.
+    public func makeAsyncIterator() -> Iterator {
+        Iterator(feed: feed, position: start, known: start.version, group: group)
+    }
+
+    /// An iterator over the published changes, in order.
+    public struct Iterator: AsyncIteratorProtocol, Sendable {
+        fileprivate var feed: ChangeFeed
+        fileprivate var position: ChangeFeed.Position
+        fileprivate var known: UInt64
+        fileprivate let group: Group<Replica>?
+
+        /// Waits for the next change. Never returns nil.
+        ///
+        /// - Throws: ``LockstepError`` when nothing more is delivered here, or `CancellationError`.
+        public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
+            while true {
+                let finding: ChangeFeed.Finding
+                do {
+                    finding = try feed.next(&position, after: known)
+                } catch let error as LockstepError where error.code == .excluded {
+                    guard let group else { throw error }
+                    feed = try await group.feed(after: feed, endedBy: error)
+                    // The group may have begun a new history, in which the former versions mean nothing.
+                    known = 0
+                    position = .version(feed.lostVersion)
+                    return .lagged(version: position.version)
+                }
+                switch finding {
+                case .change(let change, let version):
+                    guard let change = change as? Replica.Change else {
+                        preconditionFailure("a group must publish changes of its own type")
+                    }
+                    return .change(change, version: version)
+                case .lagged(let version):
+                    return .lagged(version: version)
+                case .wait(let reply):
+                    position = try await reply.value()
+                }
+            }
+        }
+    }
+}
+
+/// An element of ``Group/changes``.
+public enum Publication<Change: Sendable>: Sendable {
+    /// A change that an update has published. The update's ``UpdateContext/version`` is the same on all members; one
+    /// update may publish several changes.
+    case change(Change, version: UInt64)
+    /// The reader was too slow, its node has joined again, or it has asked for changes that this node never had: changes of this
+    /// version and of earlier versions may be missing. The next changes have later versions; a query made now sees the effect of the
+    /// missing changes.
+    case lagged(version: UInt64)
+}
+
+extension Publication: Equatable where Change: Equatable {}
+
+extension Group {
+    /// The changes that updates publish on this node, starting when this property is read, not when iteration begins.
+    ///
+    /// In a client, the sequence starts after the last update whose result the client has, and continues when members
+    /// fail.
+    public var changes: Changes<Replica> {
+        let feed =
+            switch way {
+            case .member(let channel): channel.current.queue.changes
+            case .client(let client): client.watch(after: nil)
+            case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
+            }
+        return Changes(feed: feed, start: feed.end, group: followed)
+    }
+
+    /// Returns the changes published after a version that was read before, here or at another member.
+    ///
+    /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after that version are no
+    /// longer kept, the first element is ``Publication/lagged(version:)``.
+    public func changes(after version: UInt64) -> Changes<Replica> {
+        let feed =
+            switch way {
+            case .member(let channel): channel.current.queue.changes
+            case .client(let client): client.watch(after: version)
+            case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
+            }
+        return Changes(feed: feed, start: .version(version), group: followed)
+    }
+
+    /// The group for a sequence to follow. A client's sequence must not retain its handle, which would keep the session open.
+    private var followed: Group? {
+        guard case .member = way else { return nil }
+        return Group(way, .linearizable)
+    }
+
+    /// Returns the feed of the node's next incarnation, as soon as its replica has the group's state.
+    fileprivate func feed(after former: ChangeFeed, endedBy error: LockstepError) async throws -> ChangeFeed {
+        try await outlivingInterruptions {
+            let channel = try self.channel
+            try await channel.look(StateWaiter(Replica.self) { _ in true }, consistency, deadline: channel.deadline)
+            guard channel.queue.changes !== former else { throw error }
+            return channel.queue.changes
+        }
+    }
+}
+
+extension ChangeFeed {
+    fileprivate static func ended(because error: LockstepError) -> ChangeFeed {
+        let feed = ChangeFeed(kept: 1)
+        feed.end(because: error)
+        return feed
+    }
+}
+
+extension ReplicatedActor {
+    /// Publishes a change to the readers of ``Group/changes``, on every member, at this update's position.
+    ///
+    /// ```swift
+    /// distributed func close() {
+    ///     isOpen = false
+    ///     publish(.closed)
+    /// }
+    /// ```
+    ///
+    /// The value has the actor's `Change` type. It is not state: each node keeps it for a while, and no snapshot
+    /// contains it. Only an update may publish.
+    public func publish(_ change: Change) { actorSystem.publish(change) }
+
+    /// Publishes a change to the given clients and no other client. Every reader on a member receives it too.
+    ///
+    /// ```swift
+    /// distributed func free(_ seat: Int) {
+    ///     guard let next = waiting[seat]?.popFirst() else { return }
+    ///     holders[seat] = next
+    ///     publish(.given(seat), to: [next])
+    /// }
+    /// ```
+    ///
+    /// - Parameter clients: The clients' sessions, from ``UpdateContext/client``.
+    public func publish(_ change: Change, to clients: Set<SessionKey>) { actorSystem.publish(change, to: clients) }
+}

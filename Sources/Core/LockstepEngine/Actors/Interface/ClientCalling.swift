@@ -1,0 +1,49 @@
+/// The calls that a client makes to one group. The client is in the module above this one, and ``Group`` reaches it through this protocol.
+///
+/// Each `timeout` is in nanoseconds, and `Int64.max` stands for ``callTimeout``.
+package protocol ClientCalling: AnyObject, Sendable {
+    var group: GroupID { get }
+    /// The name of the client.
+    var clientName: String { get }
+    /// The time limit of the client's calls.
+    var callTimeout: Duration { get }
+    /// The nanoseconds since the client sent the last message that the group has received.
+    var silence: Int64 { get }
+    /// The members of the cluster.
+    var members: [View.Member] { get }
+
+    /// Encodes an update and hands it to the client's thread.
+    func send(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) throws -> ClientUpdate
+
+    /// Sends an update that others may follow before it is answered.
+    nonisolated(nonsending) func begin(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> ClientUpdate
+
+    /// Runs a query at any member, or a query or a direct method at the given member, and returns the encoded result.
+    nonisolated(nonsending) func ask(
+        _ member: View.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [UInt8]
+
+    /// Runs a query at a member, as of a point in the group's history, and returns the encoded result.
+    nonisolated(nonsending) func ask(
+        _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [UInt8]
+
+    /// Runs a query or a direct method on every replica.
+    nonisolated(nonsending) func askAll(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [MemberAnswer]
+
+    /// Asks a member for the outcome of an update.
+    func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome
+
+    /// Returns the feed of changes that the group publishes after `version`, or from now on if that is nil.
+    func watch(after version: UInt64?) -> ChangeFeed
+
+    /// Ends the session in the client, and leaves it to the group to end the session there.
+    func abandon()
+}

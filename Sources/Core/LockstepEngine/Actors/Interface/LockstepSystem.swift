@@ -1,0 +1,398 @@
+import Distributed
+import LockstepFabric
+import Logging
+import Synchronization
+
+/// The distributed actor system of replicated actors: an identity is a group, and a call through a resolved
+/// reference is an ordered multicast.
+///
+/// ```swift
+/// let inventory = try Inventory.resolve(id: "inventory", using: node.actorSystem)
+/// try await inventory.receive(5, of: "bolt")   // on every replica, also where one lives in this process
+/// ```
+public final class LockstepSystem: DistributedActorSystem {
+    /// An actor's identity is its group.
+    public typealias ActorID = GroupID
+    /// Arguments and results can be encoded and cross threads.
+    public typealias SerializationRequirement = any Codable & Sendable
+    /// Collects the arguments of a call.
+    public typealias InvocationEncoder = LockstepInvocationEncoder
+    /// Not used: calls are run by number.
+    public typealias InvocationDecoder = LockstepInvocationDecoder
+    /// Not used: results go straight to the caller's task.
+    public typealias ResultHandler = LockstepResultHandler
+
+    private let registry: GroupRegistry
+    /// The poller that runs the replica, unless the replica has a dedicated thread.
+    private let poller: Poller
+    private let dedicatedThread: DedicatedThread?
+    /// The feed to which the replica publishes; nil for a system without one.
+    private let changes: ChangeFeed?
+    /// The group whose replica is being made with this system, until it is made.
+    private let hosting: Mutex<GroupID?>
+    /// False for the system of a node, with which references are resolved.
+    private let isOfReplica: Bool
+    /// Full names of methods by Swift's identifier of a target, which is costly to parse.
+    private let methods = Mutex<[String: String]>([:])
+    /// The context and effects of the running call. Only the replica's thread accesses them.
+    private nonisolated(unsafe) let running: ThreadBound<Running>
+
+    private struct Running {
+        var context: UpdateContext
+        var effects = Effects()
+        /// The number of effects that this update has requested.
+        var leftCount = 0
+        var lastChanges = ChangeFeed.LastChanges()
+        var phase = Phase.outside
+        var origin = CallOrigin.task
+        var protocolMethods: Set<UInt32> = []
+        var skipError: LockstepError?
+        var isReplaying = false
+        /// The replicas of the group, and this node's place among them.
+        var replicas: [View.Member]
+        var place: Int
+    }
+
+    private enum Phase {
+        case outside
+        case query
+        case update
+    }
+
+    package init(
+        _ registry: GroupRegistry, hosting: GroupID? = nil, on poller: Poller? = nil,
+        in dedicatedThread: DedicatedThread? = nil,
+        publishingTo changes: ChangeFeed? = nil
+    ) {
+        self.registry = registry
+        self.changes = changes
+        self.poller = poller ?? registry.pollers.first
+        self.dedicatedThread = dedicatedThread
+        self.hosting = Mutex(hosting)
+        isOfReplica = hosting != nil
+        let view = registry.view
+        let context = UpdateContext(view: view, group: hosting ?? GroupID(""))
+        running = ThreadBound(Running(context: context, replicas: view.members, place: view.rank))
+    }
+
+    // MARK: - The call that runs
+
+    /// The context of the update or query that this system's replica runs; the actor's own `context`.
+    public var context: UpdateContext {
+        get {
+            checkInside()
+            return running.value.context
+        }
+        set {
+            checkInside()
+            running.value.context = newValue
+        }
+    }
+
+    private func checkInside() {
+        checkIsolated()
+        precondition(running.value.phase != .outside, "`context` may be used only while an update or a query runs")
+    }
+
+    /// Stops the process on any thread but the replica's own.
+    func checkIsolated() {
+        if let dedicatedThread { dedicatedThread.checkIsolated() } else { poller.checkIsolated() }
+    }
+
+    /// Lets an update schedule an effect or a timer under a new ID.
+    func leave(_ body: (EffectID, Timestamp, inout Effects) throws -> Void) throws -> EffectID {
+        checkMayLeave()
+        let context = running.value.context
+        let place = EffectID.Place(version: context.version, index: running.value.leftCount, history: context.history)
+        let id = EffectID(group: context.group, place: place)
+        try body(id, context.now, &running.value.effects)
+        running.value.leftCount += 1
+        return id
+    }
+
+    /// Cancels a timer; returns false if it is not pending.
+    func cancel(_ timer: EffectID) -> Bool {
+        checkMayLeave()
+        return timer.group == running.value.context.group
+            && running.value.effects.timers.take(timer.place) != nil
+    }
+
+    /// Publishes an update's change to the readers on this node.
+    func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
+        checkMayLeave()
+        running.value.lastChanges.add(at: version)
+        guard let changes, !isReplaying else { return }
+        changes.append(
+            change, size: WireWriter.size(of: change), version: running.value.context.version, for: clients)
+    }
+
+    private func checkMayLeave() {
+        checkIsolated()
+        precondition(
+            running.value.phase == .update,
+            "only a running update may add or cancel an effect, or publish a change"
+        )
+    }
+
+    /// Stops the process unless a condition is running on the replica.
+    func checkAsked() {
+        checkIsolated()
+        precondition(running.value.phase == .query, "the queries of a replica may be asked only while a condition runs")
+    }
+
+    /// True while the replica runs updates from its log again. They publish nothing.
+    var isReplaying: Bool {
+        get { running.value.isReplaying }
+        set { running.value.isReplaying = newValue }
+    }
+
+    /// The caller of the running update.
+    package var origin: CallOrigin {
+        get { running.value.origin }
+        set { running.value.origin = newValue }
+    }
+
+    /// The methods by which a shard talks to other shards. They run even in a skipped update, because other shards count on them.
+    package var protocolMethods: Set<UInt32> {
+        get { running.value.protocolMethods }
+        set { running.value.protocolMethods = newValue }
+    }
+
+    /// The error that replaces the actor's own methods while one of ``protocolMethods`` runs in a skipped update; otherwise nil.
+    package var skipError: LockstepError? {
+        get { running.value.skipError }
+        set { running.value.skipError = newValue }
+    }
+
+    /// The node's logger.
+    package var logger: Logger { registry.logger }
+
+    /// Logs the error of a timer that a shard has postponed.
+    package func noteTimer(_ outcome: EncodedOutcome) {
+        guard case .failure(let error) = outcome.answer, skipError != nil || (!isReplaying && place == 0) else {
+            return
+        }
+        registry.logger.error(
+            "a timer's method has thrown", metadata: ["group": "\(context.group)", "error": "\(error.message)"])
+    }
+
+    /// The incarnation of this node.
+    var incarnation: UInt64 { registry.view.me.incarnation }
+
+    /// The number of the last update.
+    var version: UInt64 { running.value.context.version }
+
+    /// The changes of the last update that published any.
+    var lastChanges: ChangeFeed.LastChanges { running.value.lastChanges }
+
+    /// The version and the time of the last update.
+    var receipt: UpdateReceipt { UpdateReceipt(version: version, time: running.value.context.now) }
+
+    /// Gives `body` the effects that updates have left, and the record of calls that others have run here.
+    func withEffects<Result>(_ body: (inout Effects) throws -> Result) rethrows -> Result {
+        try body(&running.value.effects)
+    }
+
+    /// Enters a view with these replicas, which all support `level`.
+    func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+        running.value.context.enter(view, replicas, at: level)
+        running.value.replicas = replicas
+        running.value.effects.parts.keep(from: replicas)
+        running.value.place = replicas.firstIndex { $0.rank == view.rank } ?? 0
+    }
+
+    /// Enters a history. If the state is of another history, the sessions of that history end.
+    func enter(_ history: HistoryID) {
+        guard history != running.value.context.history else { return }
+        running.value.context.history = history
+        running.value.effects.sessions.endAll()
+    }
+
+    /// Returns the replica at a place among the group's replicas.
+    func member(_ place: Int) -> View.Member { running.value.replicas[place] }
+
+    /// This node's place among the replicas.
+    var place: Int { running.value.place }
+
+    // MARK: - State of the replica beside the actor's own
+
+    private static let lastChangesName = "lockstep.changes"
+
+    func hashState(into hasher: inout StateHasher) { running.value.effects.hash(into: &hasher) }
+
+    func writeState(to writer: inout StateWriter) {
+        running.value.context.write(to: &writer)
+        running.value.effects.write(to: &writer)
+        writer.write(lastChanges, named: Self.lastChangesName)
+    }
+
+    func readState(from reader: StateReader) throws {
+        var context = running.value.context
+        try context.read(from: reader)
+        running.value.effects = try Effects(from: reader)
+        if let check = reader.callCheck {
+            let hosted = registry.hosted
+            try running.value.effects.checkCalls(check) { group in hosted.first { $0.group == group }?.schema }
+        }
+        running.value.lastChanges = try reader.read(Self.lastChangesName, or: .init(version: context.version))
+        running.value.context = context
+        planTimers()
+    }
+
+    /// Plans the timers of a state that was loaded or replayed. Their due times count from the group's time, so that time
+    /// is the present if it is ahead of the clock.
+    func planTimers() {
+        let present = max(running.value.context.now, Timestamp(nanoseconds: registry.pollers.clock.nanoseconds))
+        running.value.effects.timers.plan(from: present)
+    }
+
+    // MARK: - The call that begins
+
+    func begin(_ header: CallHeader, position: UInt64, from place: Int) {
+        running.value.context.begin(stamp: header.stamp, position: position, callerPlace: place)
+        running.value.leftCount = 0
+        running.value.phase = .update
+    }
+
+    func begin(_ view: GroupView) {
+        running.value.context.begin(view)
+        running.value.leftCount = 0
+        running.value.phase = .update
+    }
+
+    func beginQuery(from place: Int) {
+        running.value.context.beginQuery(callerPlace: place)
+        running.value.phase = .query
+    }
+
+    func end() { running.value.phase = .outside }
+
+    // MARK: - DistributedActorSystem
+
+    /// True once the instance that this system was made for exists.
+    package var hasHosted: Bool { hosting.withLock { $0 == nil } }
+
+    /// The executor that runs the replica: the poller of this node, or a dedicated thread.
+    public var unownedExecutor: UnownedSerialExecutor {
+        // An update of such an instance would run only here, yet look like an update of the group.
+        precondition(
+            isOfReplica,
+            "an actor that no group hosts cannot be called: let `node.host` make it, and call the handle that this returns"
+        )
+        return dedicatedThread?.asUnownedSerialExecutor() ?? poller.asUnownedSerialExecutor()
+    }
+
+    /// Returns nil, never a local instance: calls always go through the group.
+    ///
+    /// - Throws: ``LockstepError/Code/groupNotHosted``, or ``LockstepError/Code/schemaMismatch`` for another type.
+    public func resolve<Act: DistributedActor>(id: GroupID, as type: Act.Type) throws -> Act?
+    where Act.ID == GroupID {
+        _ = try channel(to: id, as: type)
+        return nil
+    }
+
+    /// Names the instance that `host` makes. An instance that is made elsewhere belongs to no group.
+    public func assignID<Act: DistributedActor>(_ type: Act.Type) -> GroupID where Act.ID == GroupID {
+        hosting.withLock { hosting in
+            defer { hosting = nil }
+            return hosting ?? GroupID("")
+        }
+    }
+
+    /// Nothing to do: `host` registers the instance.
+    public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == GroupID {}
+
+    /// Nothing to do: a group outlives its instances.
+    public func resignID(_ id: GroupID) {}
+
+    /// Begins a call.
+    public func makeInvocationEncoder() -> LockstepInvocationEncoder { LockstepInvocationEncoder() }
+
+    /// Runs a method of the group and returns the result of this node's replica.
+    public func remoteCall<Act, Err, Res>(
+        on actor: Act, target: RemoteCallTarget, invocation: inout LockstepInvocationEncoder,
+        throwing: Err.Type, returning: Res.Type
+    ) async throws -> Res
+    where Act: DistributedActor, Act.ID == GroupID, Err: Error, Res: Codable & Sendable {
+        let (channel, method) = try find(target, of: actor)
+        return try await channel.queue.outcome(of: begin(invocation, to: channel, method))
+    }
+
+    /// Runs a method of the group that has no result.
+    public func remoteCallVoid<Act, Err>(
+        on actor: Act, target: RemoteCallTarget, invocation: inout LockstepInvocationEncoder, throwing: Err.Type
+    ) async throws where Act: DistributedActor, Act.ID == GroupID, Err: Error {
+        let (channel, method) = try find(target, of: actor)
+        try await channel.queue.outcome(of: begin(invocation, to: channel, method), as: Void.self)
+    }
+
+    private func begin(
+        _ invocation: LockstepInvocationEncoder, to channel: CallChannel, _ method: ActorSchema.Method
+    ) async throws -> PendingReply {
+        let arguments: (inout CallArguments) -> Void = { $0.add(encoded: invocation.arguments) }
+        switch method.kind {
+        case .update: return try await channel.trySend(method.number, isAwaited: false, arguments).reply()
+        case .query: return try channel.ask(method.number, .linearizable, arguments)
+        case .direct:
+            throw LockstepError(
+                .unsupported,
+                "\(method.name) is a direct method, so it needs a member: call it through the handle's `on` or `next`."
+            )
+        }
+    }
+
+    private func find<Act: DistributedActor>(
+        _ target: RemoteCallTarget, of actor: Act
+    ) throws(LockstepError) -> (CallChannel, ActorSchema.Method) where Act.ID == GroupID {
+        let channel = try channel(to: actor.id, as: Act.self)
+        let name = self.name(of: target)
+        if let method = channel.method(named: name) { return (channel, method) }
+        throw LockstepError(
+            .unsupported,
+            Act.hasOverloads(of: name)
+                ? "\(target) is overloaded: call it through the group's handle."
+                : "\(target) is not a replicated method: declare it in the body of the actor."
+        )
+    }
+
+    private func channel<Act: DistributedActor>(
+        to id: GroupID, as type: Act.Type
+    ) throws(LockstepError) -> CallChannel {
+        guard let replicated = type as? any ReplicatedActor.Type else {
+            throw LockstepError(.unsupported, "\(type) is not replicated. Put @Replicated before its declaration.")
+        }
+        return try registry.channel(to: id, as: replicated)
+    }
+
+    private func name(of target: RemoteCallTarget) -> String {
+        let identifier = target.identifier
+        return methods.withLock { methods in
+            if let known = methods[identifier] { return known }
+            let name = methodName(inTarget: "\(target)")
+            methods[identifier] = name
+            return name
+        }
+    }
+}
+
+extension DistributedActor {
+    fileprivate static func hasOverloads(of name: String) -> Bool {
+        let schema = (self as? any ReplicatedActor.Type)?.schema
+        return schema?.methods.filter { $0.name == name }.count ?? 0 > 1
+    }
+}
+
+/// Returns the method in Swift's description of a target: `receive(_:of:)` in `Shop.Inventory.receive(_:of:)`.
+func methodName(inTarget description: String) -> String {
+    var start = description.startIndex
+    var isQuoted = false
+    for index in description.indices {
+        switch description[index] {
+        case "`": isQuoted.toggle()
+        case "." where !isQuoted: start = description.index(after: index)
+        case "(" where !isQuoted: return description[start...].filter { $0 != "`" }
+        default: break
+        }
+    }
+    return String(description[start...])
+}

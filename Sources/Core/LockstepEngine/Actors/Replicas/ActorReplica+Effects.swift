@@ -1,0 +1,137 @@
+import LockstepFabric
+import Logging
+
+// Runs the effects that updates have left, in the group's order.
+
+extension ActorReplica {
+    /// Runs calls of another group or a timer, or records a completed effect.
+    func executeEffect(
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
+    ) {
+        do {
+            switch header.kind {
+            case .forwarded: executeForwarded(header, payload, try header.origin(of: payload), pending, on: actor)
+            case .timer: executeTimer(try header.origin(of: payload), on: actor)
+            case .done: noteDone(try header.content(of: payload), on: actor)
+            case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session, .tick, .part, .search,
+                .readPart, .descriptor:
+                preconditionFailure("a call is no effect")
+            }
+        } catch {
+            pending?.fail(Self.unreadable)
+        }
+    }
+
+    /// Runs the calls of another group that have not run before, and reports the outcomes of all.
+    private func executeForwarded(
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ origin: ForwardedCalls.Origin,
+        _ pending: PendingReply?,
+        on actor: isolated Actor
+    ) {
+        let all = origin.places
+        let wantsResults = origin.wantsResults == true
+        let last = system.withEffects { $0.forwarded.lastPlace(of: origin) }
+        var places = all[...]
+        var outcomes = [PlacedOutcome]()
+        defer { system.origin = .task }
+        CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
+            guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
+            guard method != RuntimeMethod.completion else {
+                // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
+                if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
+                    note(call.outcome, of: call.place, on: actor)
+                }
+                return
+            }
+            system.origin = .group(
+                ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
+            let outcome = actor.run(method, arguments)
+            if outcome.hasReturned, !wantsResults { return }
+            if case .result(let bytes) = outcome, bytes.isEmpty { return }
+            outcomes.append(PlacedOutcome(place: place, outcome: outcome))
+        }
+        metrics.noteCalls(inOneUpdate: all.count)
+        let known = system.withEffects { $0.forwarded.note(origin, upTo: all[all.count - 1], outcomes) }
+        pending?.succeed(WireWriter.bytes(ofPlain: known))
+    }
+
+    /// Runs a timer, unless it has run or was cancelled before.
+    private func executeTimer(_ place: EffectID.Place, on actor: isolated Actor) {
+        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        let outcome = PendingReply()
+        system.origin = .timer
+        defer { system.origin = .task }
+        timer.call.withUnsafeBytes { payload in
+            guard let header = CallHeader(payload) else { return }
+            var delivery = Delivery(header, payload, pending: outcome)
+            actor.deliver(&delivery)
+        }
+        guard let failure = outcome.failure, !(failure is Redirection), driver.runsEffects else { return }
+        logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
+    }
+
+    /// Removes finished work from the outbox, and ends its task.
+    @discardableResult
+    func remove(_ done: DoneEffect) -> (job: Outbox.Job.Key, places: [EffectID.Place])? {
+        let removed = system.withEffects { $0.outbox.remove(done) }
+        if let removed { driver.noteDone(removed.job) }
+        return removed
+    }
+
+    private func noteDone(_ done: DoneEffect, on actor: isolated Actor) {
+        guard let (job, places) = remove(done) else { return }
+        if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
+        guard case .calls = job else { return }
+        var outcomes = (done.outcomes ?? [])[...]
+        let aware = actor as? any ResultAware
+        for place in places where aware != nil || !outcomes.isEmpty {
+            outcomes = outcomes.drop { $0.place < place }
+            let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : nil
+            if case .result(let bytes) = outcome ?? .result([]) {
+                aware?.note(EffectResult(id: EffectID(group: actor.id, place: place), bytes: bytes))
+            } else if let outcome {
+                note(outcome, of: place, on: actor)
+            }
+        }
+    }
+
+    /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
+    private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
+        let id = EffectID(group: actor.id, place: place)
+        if case .result(let bytes) = outcome { (actor as? any ResultAware)?.note(EffectResult(id: id, bytes: bytes)) }
+        guard let failure = EffectFailure(id, outcome) else { return }
+        if driver.runsEffects {
+            // A typed error is an answer that the actor may expect.
+            logger.log(
+                level: failure.error == nil ? .error : .debug, "an effect has failed",
+                metadata: ["effect": "\(failure)"])
+        }
+        actor.effectFailed(failure)
+    }
+
+    // MARK: - Driving effects
+
+    package func setRunsEffects(_ runsEffects: Bool) {
+        actor.actorSystem.withEffects { driver.setRunsEffects(runsEffects, of: &$0) }
+    }
+
+    package func driveEffects() -> Int64? {
+        system.withEffects { effects in
+            guard effects.outbox.callCount >= Throttle.callsMax || queue.throttle.isClosed else { return }
+            queue.throttle.note(calls: effects.outbox.callCount, progress: effects.outbox.callsDone)
+        }
+        guard driver.runsEffects, !counts.value.isHeld else { return nil }
+        return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
+    }
+
+    package func replanTimers() -> Timestamp? {
+        system.planTimers()
+        return system.withEffects { $0.timers.earliest }
+    }
+
+    package func stopEffects() { driver.stop() }
+
+    package var effects: (timers: Int, outbox: Int) {
+        actor.actorSystem.withEffects { ($0.timers.count, $0.outbox.count) }
+    }
+}

@@ -1,0 +1,151 @@
+import DequeModule
+import LockstepFabric
+import LockstepProtocol
+
+/// The messages delivered to a late replica until it has the state. They are copies, so that the senders may reuse that
+/// part of their rings.
+///
+/// The state is another replica's at one position of one view. This replica still has to execute the messages kept from
+/// there on, through as many views as the transfer takes.
+package struct Backlog {
+    /// The limit of kept bytes. At the limit no more are taken, and the senders wait.
+    package static let bytesMax = 1 << 28
+    /// The memory that a message takes besides its bytes.
+    private static let messageOverhead = 64
+
+    private var entries: Deque<Entry> = []
+    package private(set) var bytes = 0
+    /// True once the state has begun to arrive.
+    private(set) var hasState = false
+    /// True if nothing will be executed, because the state could not be taken.
+    private(set) var isDiscarding = false
+
+    private enum Entry {
+        case view(View, GroupPart)
+        case message(KeptMessage)
+        /// A message that no replica runs.
+        case skipped(KeptMessage)
+    }
+
+    /// True if the transfer may still give the replica its state.
+    var isPromising: Bool { hasState && !isDiscarding }
+
+    /// Stores the deliverable messages; returns false if there are none, or there is no room.
+    mutating func keep(from core: inout OrderedMulticast, _ queue: SendQueue, isEnding: Bool = false)
+        throws(ProtocolError) -> Bool
+    {
+        var hasKept = false
+        while isEnding || bytes < Self.bytesMax, let message = try core.next() {
+            hasKept = true
+            let kept = try KeptMessage(message, of: queue)
+            if isDiscarding { continue }
+            bytes += Self.size(of: kept)
+            entries.append(.message(kept))
+        }
+        return hasKept
+    }
+
+    /// Keeps a message that all replicas pass over.
+    mutating func keep(skipped message: OrderedMulticast.Message) {
+        if !isDiscarding { entries.append(.skipped(KeptMessage(message))) }
+    }
+
+    /// Notes that a view begins. Without a state it drops the kept messages, which the coming state includes, and
+    /// returns false: the replica then begins with this view.
+    mutating func begin(_ view: View, _ part: GroupPart) -> Bool {
+        if isDiscarding { return true }
+        if hasState {
+            entries.append(.view(view, part))
+        } else {
+            entries = []
+            bytes = 0
+        }
+        return hasState
+    }
+
+    /// Notes the arrival of the state at `position` of the present view, and drops the messages before it.
+    mutating func noteState(at position: UInt64) {
+        hasState = true
+        while case .message(let message)? = entries.first, message.position < position {
+            bytes -= Self.size(of: message)
+            entries.removeFirst()
+        }
+    }
+
+    /// Notes that the transfer broke off, so another state is needed, from the present view on. Returns how that view
+    /// began, unless the replica knows it already.
+    mutating func loseState() -> (view: View, part: GroupPart)? {
+        hasState = false
+        var last: (View, GroupPart)?
+        var kept: Deque<Entry> = []
+        for entry in entries {
+            if case .view(let view, let part) = entry {
+                last = (view, part)
+                kept = []
+            } else {
+                kept.append(entry)
+            }
+        }
+        entries = kept
+        bytes = kept.reduce(0) { if case .message(let message) = $1 { $0 + Self.size(of: message) } else { $0 } }
+        return last
+    }
+
+    private static func size(of message: KeptMessage) -> Int { message.byteCount + messageOverhead }
+
+    /// Keeps nothing from here on.
+    mutating func discard() {
+        isDiscarding = true
+        entries = []
+        bytes = 0
+    }
+
+    /// Executes the stored messages, after the state is restored.
+    func replay(to replica: any Replica) {
+        for entry in entries {
+            switch entry {
+            case .view(let view, let part):
+                replica.begin(view, part)
+            case .message(let message):
+                replica.execute(message)
+            case .skipped(let message):
+                message.withMessage { replica.skip($0, nil) }
+            }
+        }
+    }
+}
+
+/// A message that was copied out of its sender's ring, and for which no caller on this node waits.
+package struct KeptMessage: Sendable {
+    let sender: Int
+    let position: UInt64
+    let payload: [UInt8]
+    /// The large update that the payload stands for, if any.
+    private var bulk: SharedBytes?
+
+    init(sender: Int, position: UInt64, payload: [UInt8]) {
+        self.sender = sender
+        self.position = position
+        self.payload = payload
+    }
+
+    init(_ message: OrderedMulticast.Message) {
+        self.init(sender: message.sender, position: message.position, payload: Array(message.payload))
+    }
+
+    /// Copies a message of the present view. A descriptor takes its update along.
+    init(_ message: OrderedMulticast.Message, of queue: SendQueue) throws(ProtocolError) {
+        self.init(message)
+        bulk = try queue.takeBulk(message.payload)
+    }
+
+    var byteCount: Int { bulk?.count ?? payload.count }
+
+    /// Calls `body` with the message in the form in which it was delivered.
+    func withMessage(_ body: (OrderedMulticast.Message) -> Void) {
+        func run(_ bytes: UnsafeRawBufferPointer) {
+            body(OrderedMulticast.Message(sender: sender, position: position, payload: bytes))
+        }
+        if let bulk { bulk.lend(to: run) } else { payload.withUnsafeBytes(run) }
+    }
+}

@@ -1,0 +1,287 @@
+import DequeModule
+import Synchronization
+
+/// The latest changes that a replica's updates have published, for readers on this node.
+///
+/// The feed is bounded in changes and in bytes: a reader that falls too far behind is told so, and delays nothing.
+package final class ChangeFeed: Sendable {
+    private let keptMax: Int
+    /// The limit of the kept changes' encoded size. The last change is kept in any case.
+    static let bytesMax = 1 << 24
+    private let state = Mutex(State())
+    /// True if changes are hidden from readers until ``show()``.
+    private let isHeld = Atomic<Bool>(false)
+    /// True if at least one change is hidden.
+    private let isHiding = Atomic<Bool>(false)
+
+    fileprivate struct State {
+        var kept: Deque<Kept> = []
+        var bytes = 0
+        /// The number of latest changes that are hidden, and the clients that they concern: nil if one concerns all.
+        var hidden: UInt64 = 0
+        var hiddenClients: Set<SessionKey>? = []
+        /// The number of changes published before the first that is kept.
+        var dropped: UInt64 = 0
+        /// Changes up to and including this version may be missing.
+        var lostVersion: UInt64 = 0
+        /// The last changes before the state that the replica was given.
+        var inherited = LastChanges()
+        /// Readers that wait for the next change, whichever client it concerns.
+        var waiting: [PendingReply] = []
+        /// The readers that wait for the next change that concerns one client.
+        var waitingClients: [SessionKey: PendingReply] = [:]
+        var failure: LockstepError?
+        /// True as soon as the replica has a state, or the client has heard of the group.
+        var hasBegun = false
+        /// Readers of the changes after a version, waiting until it is known whether this node has them.
+        var waitingToBegin: [(reader: PendingReply, position: Position)] = []
+
+        var publishedEver: UInt64 { dropped + UInt64(kept.count) }
+        /// The number of published changes that readers may see.
+        var shownEver: UInt64 { publishedEver - hidden }
+
+        /// Takes the readers to notify of a change that concerns all clients, or the given clients. Their order is
+        /// always the same, so that a simulation repeats.
+        mutating func takeWaiting(for clients: Set<SessionKey>?) -> [PendingReply] {
+            defer { waiting = [] }
+            guard !waitingClients.isEmpty else { return waiting }
+            let told = (clients ?? Set(waitingClients.keys)).sorted { $0.precedes($1) }
+            return waiting + told.compactMap { waitingClients.removeValue(forKey: $0) }
+        }
+    }
+
+    fileprivate struct Kept {
+        let version: UInt64
+        let change: any Sendable
+        let size: Int
+        /// The clients that it concerns; nil if it concerns all.
+        let clients: Set<SessionKey>?
+
+        func concerns(_ client: SessionKey?) -> Bool {
+            guard let client, let clients else { return true }
+            return clients.contains(client)
+        }
+    }
+
+    /// The changes of the last update that published any. A replica's state includes this record, so that a new replica
+    /// can tell a reader that has missed nothing from a reader that has.
+    struct LastChanges: Codable, Sendable, Equatable {
+        var version: UInt64 = 0
+        /// The number of changes that the update published.
+        var count = 0
+
+        mutating func add(at version: UInt64) {
+            self = LastChanges(version: version, count: version == self.version ? count + 1 : 1)
+        }
+    }
+
+    /// A reader's position in the feed.
+    package enum Position {
+        /// After all changes of a version.
+        case version(UInt64)
+        /// After this number of changes.
+        case count(UInt64)
+
+        /// The version that the position names; 0 for a count.
+        var version: UInt64 { if case .version(let version) = self { version } else { 0 } }
+    }
+
+    /// The result of a reader's request for the next change.
+    package enum Finding {
+        case change(any Sendable, version: UInt64)
+        case lagged(version: UInt64)
+        /// No change yet. When one may be available, the reply receives the position to read from.
+        case wait(PendingReply)
+    }
+
+    package init(kept: Int) { keptMax = kept }
+
+    /// The position after everything that was published so far.
+    var end: Position { .count(state.withLock(\.shownEver)) }
+
+    /// The version up to which changes may be missing from this feed.
+    var lostVersion: UInt64 { state.withLock { $0.lostVersion } }
+
+    package var use: (changes: ResourceUse, bytes: ResourceUse) {
+        let (count, bytes) = state.withLock { ($0.kept.count, $0.bytes) }
+        return (ResourceUse(.keptChanges, count, of: keptMax), ResourceUse(.keptChangeBytes, bytes, of: Self.bytesMax))
+    }
+
+    // MARK: - The replica
+
+    /// Wakes the readers that wait for the feed to begin.
+    private func begin(_ state: inout State) {
+        state.hasBegun = true
+        for (reader, position) in state.waitingToBegin { reader.succeed(position) }
+        state.waitingToBegin = []
+    }
+
+    /// Adds a change of `size` bytes that concerns `clients`, or all clients if that is nil.
+    package func append(_ change: any Sendable, size: Int, version: UInt64, for clients: Set<SessionKey>? = nil) {
+        let (waiting, position) = state.withLock { state -> ([PendingReply], Position) in
+            if !state.hasBegun { begin(&state) }
+            let position = Position.count(state.shownEver)
+            state.kept.append(Kept(version: version, change: change, size: size, clients: clients))
+            state.bytes += size
+            while state.kept.count > keptMax || state.bytes > Self.bytesMax && state.kept.count > 1 {
+                let first = state.kept.removeFirst()
+                state.lostVersion = first.version
+                state.bytes -= first.size
+                state.dropped += 1
+            }
+            guard !isHeld.load(ordering: .relaxed) else {
+                state.hidden = min(state.hidden + 1, UInt64(state.kept.count))
+                state.hiddenClients = clients.flatMap { state.hiddenClients?.union($0) }
+                isHiding.store(true, ordering: .relaxed)
+                return ([], position)
+            }
+            return (state.takeWaiting(for: clients), position)
+        }
+        // Waiting readers have already been told of all earlier changes.
+        for reader in waiting { reader.succeed(position) }
+    }
+
+    /// Hides new changes from readers until ``show()``.
+    func hold() { isHeld.store(true, ordering: .relaxed) }
+
+    /// Reveals the hidden changes. Runs on the replica's thread, like ``hold()``.
+    func show() {
+        isHeld.store(false, ordering: .relaxed)
+        guard isHiding.load(ordering: .relaxed) else { return }
+        isHiding.store(false, ordering: .relaxed)
+        let (waiting, position) = state.withLock { state in
+            let position = Position.count(state.shownEver)
+            let clients = state.hiddenClients
+            state.hidden = 0
+            state.hiddenClients = []
+            return (state.takeWaiting(for: clients), position)
+        }
+        for reader in waiting { reader.succeed(position) }
+    }
+
+    /// Notes that the replica was given a state, without the changes up to `last`. If that is its first state, readers
+    /// of new changes have missed nothing.
+    func begin(after last: LastChanges) {
+        let isFirst = state.withLock { state in
+            state.inherited = last
+            guard !state.hasBegun else { return false }
+            state.lostVersion = last.version
+            begin(&state)
+            return true
+        }
+        if !isFirst { skip(to: last.version) }
+    }
+
+    /// Notes that a client has asked only for the changes after `version`, so that a later reader of earlier changes is told of the gap.
+    package func lack(upTo version: UInt64) { state.withLock { $0.lostVersion = version } }
+
+    /// Notes that the changes up to `version` are missing on this node.
+    package func skip(to version: UInt64) {
+        let waiting = state.withLock { state in
+            begin(&state)
+            // The gap counts as one change, so that readers notice.
+            state.dropped = state.publishedEver + 1
+            state.kept.removeAll()
+            state.bytes = 0
+            state.hidden = 0
+            state.lostVersion = version
+            return state.takeWaiting(for: nil)
+        }
+        for reader in waiting { reader.succeed(Position.count(0)) }
+    }
+
+    /// Ends the feed. Readers still receive the retained changes.
+    package func end(because error: LockstepError) {
+        let (waiting, position) = state.withLock { state in
+            state.failure = state.failure ?? error
+            begin(&state)
+            // The other replicas may never have run these updates.
+            state.kept.removeLast(Int(state.hidden))
+            state.hidden = 0
+            return (state.takeWaiting(for: nil), Position.count(state.publishedEver))
+        }
+        for reader in waiting { reader.succeed(position) }
+    }
+
+    // MARK: - Readers
+
+    /// Returns the version up to which a reader has all changes, as far as this feed can tell.
+    ///
+    /// - Parameter count: The number of changes that the reader has of the version that follows `version`.
+    package func completeVersion(after version: UInt64, and count: Int) -> UInt64 {
+        let last = LastChanges(version: version &+ 1, count: count)
+        return count > 0 && state.withLock(\.inherited) == last ? last.version : version
+    }
+
+    /// The number of readers that wait for a change.
+    var waitingCount: Int { state.withLock { $0.waiting.count + $0.waitingClients.count + $0.waitingToBegin.count } }
+
+    /// Returns a reader's next finding, and moves `position` past it. A client gets only the changes that concern it.
+    ///
+    /// - Parameter known: The reader has everything up to this version, though this replica may not have executed it yet.
+    package func next(_ position: inout Position, after known: UInt64 = 0, for client: SessionKey? = nil) throws
+        -> Finding
+    {
+        try state.withLock { state in
+            if !state.hasBegun, position.version > 0, position.version >= state.lostVersion {
+                let reader = PendingReply(onCancel: .ends)
+                state.waitingToBegin.removeAll(where: \.reader.isAnswered)
+                state.waitingToBegin.append((reader, position))
+                return .wait(reader)
+            }
+            guard var count = state.count(at: position) else {
+                position = .version(state.lostVersion)
+                return .lagged(version: state.lostVersion)
+            }
+            while count < state.shownEver {
+                let next = state.kept[Int(count - state.dropped)]
+                count += 1
+                position = .count(count)
+                if next.version > known, next.concerns(client) { return .change(next.change, version: next.version) }
+            }
+            position = .count(count)
+            if let failure = state.failure { throw failure }
+            return .wait(state.wait(as: client))
+        }
+    }
+
+    /// Cancels the wait of a client's reader.
+    package func endWait(_ reply: PendingReply, of client: SessionKey) {
+        state.withLock { state in
+            if state.waitingClients[client] === reply { state.waitingClients[client] = nil }
+        }
+        reply.fail(CancellationError())
+    }
+}
+
+extension ChangeFeed.State {
+    fileprivate mutating func wait(as client: SessionKey?) -> PendingReply {
+        let reply = PendingReply(onCancel: .ends)
+        if let client {
+            // A client that has reconnected reads over its new connection.
+            waitingClients.updateValue(reply, forKey: client)?.fail(CancellationError())
+        } else {
+            waiting.removeAll(where: \.isAnswered)
+            waiting.append(reply)
+        }
+        return reply
+    }
+
+    /// Returns the number of changes that precede a position; nil if some of those after it are gone.
+    fileprivate func count(at position: ChangeFeed.Position) -> UInt64? {
+        switch position {
+        case .count(let count):
+            return count >= dropped ? count : nil
+        case .version(let version):
+            guard version >= lostVersion else { return nil }
+            // The versions are in order.
+            var low = 0
+            var high = kept.count
+            while low < high {
+                let middle = (low + high) / 2
+                if kept[middle].version > version { high = middle } else { low = middle + 1 }
+            }
+            return dropped + UInt64(low)
+        }
+    }
+}

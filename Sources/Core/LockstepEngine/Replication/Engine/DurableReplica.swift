@@ -1,0 +1,381 @@
+import DequeModule
+import LockstepLog
+import LockstepProtocol
+import Synchronization
+
+/// The replica of a durable group, between the ordered multicast and the actor. It appends stable updates to the log, and holds them
+/// back, with all that follows them, until every holder has them on disk and, under a thin holder set, has marked them there. It
+/// lives on the poller's thread.
+package final class DurableReplica: Replica {
+    let runner: any RunnerHost
+    let log: GroupLog
+    let queue: SendQueue
+    private let messages = MessageBuffer()
+    private let voter: DurableVoter
+    /// Nil while this node has no replica.
+    package var session: LogSession?
+    var stage = Stage.loading
+
+    /// The entries that are not queued for the disk yet, and their callers.
+    @exclusivity(unchecked) package var open = LogRecord(after: LogPosition())
+    @exclusivity(unchecked) private var callers: [WaitingCallers.Entry] = []
+    /// The number of each replica's messages in this view.
+    @exclusivity(unchecked) var ordered: [UInt64] = []
+    private var steps: Deque<Step> = []
+    /// The end of the entries that were handed to the actor.
+    var applied = LogPosition()
+    /// The index up to which entries may run.
+    package private(set) var committed: UInt64 = 0
+    /// One bit for the place of each holder; nil until the holder set is established.
+    package private(set) var holders: UInt64?
+    /// True if the holder set is thin, so that entries wait for their marks.
+    private(set) var awaitsMarks = false
+    /// Whether each proposed holder has recorded its vote, by its place; empty unless the group waits for votes.
+    private(set) var hasVoted: [Int: Bool] = [:]
+    /// True if messages are taken beyond the limit, because the view ends.
+    private var takesAll = false
+    /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
+    private var catchUpEnd: UInt64?
+    /// The callers that wait for the next snapshot, and those of the one that is being written.
+    var snapshotRequests: [PendingReply] = []
+    var nextSnapshot = GroupLog.SnapshotCause.due
+    var snapshotInProgress: [PendingReply]?
+    /// The verdict that kept this replica or its source, and the verdict after which its last snapshot was taken.
+    private(set) var requiredVerdict: VerdictID?
+    var snapshotVerdict: VerdictID?
+
+    /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the
+    /// senders wait.
+    private static let heldBytesMax = 8 << 20
+
+    enum Stage {
+        case loading
+        /// The actor has run entries that may not be committed.
+        case loaded(executed: [UInt64])
+        case live
+    }
+
+    private enum Step: Sendable {
+        case record(LogRecord, [WaitingCallers.Entry])
+        /// A message that changes no state.
+        case message(KeptMessage, InFlight?)
+        case queries([OutgoingQuery])
+        case call(MemberCall)
+        case runsEffects(Bool)
+
+        var bytes: Int {
+            switch self {
+            case .record(let record, _): 128 + record.bytes.count
+            case .message(let message, _): 128 + message.payload.count
+            case .queries, .call, .runsEffects: 0
+            }
+        }
+
+        func run(on runner: any MessageRunner) {
+            switch self {
+            case .record(let record, let callers): runner.run(record, callers, within: nil)
+            case .message(let message, let waiting): message.withMessage { runner.run($0, waiting) }
+            case .queries(let queries): runner.answer(queries)
+            case .call(let call): runner.serve(call)
+            case .runsEffects(let runsEffects): runner.setRunsEffects(runsEffects)
+            }
+        }
+    }
+
+    package init(_ runner: any RunnerHost, _ log: GroupLog, _ queue: SendQueue) {
+        self.runner = runner
+        self.log = log
+        self.queue = queue
+        voter = DurableVoter(log, on: queue.poller, clock: queue.clock)
+    }
+
+    package var isLive: Bool { if case .live = stage { true } else { false } }
+
+    /// The progress of loading the replica; nil at other times.
+    package var load: GroupStatus.Load? { session?.loadProgress.withLock { $0?.status } }
+
+    /// The actor's replica if it runs on the poller; nil if it has a dedicated thread.
+    var inlineRunner: (any MessageRunner)? { runner as? any MessageRunner }
+
+    package var bufferUse: ResourceUse? {
+        session.map { ResourceUse(.unapplied, $0.heldBytes.load(ordering: .relaxed), of: Self.heldBytesMax) }
+    }
+
+    // MARK: - A turn
+
+    package func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool {
+        let (hasTaken, hasPersisted) = try take(from: &core, own: &own)
+        // The other holders wait for this member's counter, so that is pushed first.
+        if hasPersisted { return true }
+        let hasRun = runCommitted()
+        snapshotIfDue()
+        return hasRun || hasTaken
+    }
+
+    package func deliverShort(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
+        hasDelivered: Bool, isMoreLeft: Bool
+    ) {
+        let (hasTaken, hasPersisted) = try take(from: &core, own: &own)
+        return (hasTaken || hasPersisted, mayRunNext)
+    }
+
+    package func isShort(_ query: OutgoingQuery) -> Bool { runner.isShort(query) }
+
+    /// Logs the stable messages, and exchanges the persisted and the marked indices.
+    private func take(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
+        hasTaken: Bool, hasPersisted: Bool
+    ) {
+        guard let session else { return (false, false) }
+        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax || catchUpEnd != nil }
+        var hasTaken = false
+        while takesAll || hasRoom, case let batch = try messages.take(from: &core), !batch.isEmpty {
+            hasTaken = true
+            for message in batch { order(message, own.take(message)) }
+        }
+        flush()
+        let persisted = session.persisted
+        let hasPersisted = core.notePersisted(persisted)
+        let most = core.persisted(by: .max).upperBound
+        session.isBehind = most > persisted && (most >= open.end.index || !hasRoom)
+        guard let holders else { return (hasTaken, hasPersisted) }
+        let written = core.persisted(by: holders).lowerBound
+        session.noteWritten(written, isAwaited: awaitsMarks)
+        var safe = written
+        var hasMarked = false
+        if awaitsMarks {
+            // A recovery may read just one of these logs, in which a flaw in the last batch looks like a torn write.
+            let own = session.marked
+            hasMarked = core.noteMarked(own)
+            let marked = core.marked(by: holders)
+            safe = marked.lowerBound
+            if marked.upperBound > own { session.isBehind = true }
+        }
+        committed = max(committed, log.node.rules.contains(.writeAhead) ? safe : open.end.index)
+        return (hasTaken, hasPersisted || hasMarked)
+    }
+
+    private func order(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
+        ordered[message.sender] += 1
+        guard let header = CallHeader(message.payload), header.kind.isUpdate else {
+            guard case .queries = waiting, let refusal = fenceRefusal else {
+                return hold(.message(KeptMessage(message), waiting))
+            }
+            waiting?.fail(refusal, queries: refusal)
+            return hold(.message(KeptMessage(message), nil))
+        }
+        open.append(LogEntry(.update, sender: message.sender, time: header.stamp, payload: message.payload))
+        if let waiting { callers.append((open.end.index, waiting)) }
+        if open.isFull { flush() }
+    }
+
+    /// Queues the open record for the disk.
+    func flush() {
+        guard !open.isEmpty else { return }
+        let record = exchange(&open, with: LogRecord(after: open.end))
+        session?.append(record)
+        hold(.record(record, exchange(&callers, with: [])))
+    }
+
+    private func hold(_ step: Step) {
+        flush()
+        session?.heldBytes.add(step.bytes, ordering: .relaxed)
+        steps.append(step)
+    }
+
+    private var mayRunNext: Bool {
+        switch (stage, steps.first) {
+        case (.loading, _), (.live, nil): false
+        case (_, .record(let record, _)): record.end.index <= committed && !isFenced
+        default: applied.index <= committed && !isFenced
+        }
+    }
+
+    /// True if the mirror may have been promoted. Entries are still logged and committed, and nothing runs.
+    private var isFenced: Bool { log.node.fence?.isOpen == false }
+
+    private var fenceRefusal: LockstepError? { isFenced ? log.node.fence?.refusal.withLock(\.self) : nil }
+
+    private func runCommitted() -> Bool {
+        guard let session, mayRunNext else { return false }
+        if case .loaded(let executed) = stage {
+            runner.command { $0?.endReplay(executed: executed) }
+            stage = .live
+            queue.clock?.note(applied.time)
+            if inlineRunner != nil { catchUpEnd = open.end.index }
+        }
+        if catchUpEnd != nil { return catchUp(in: session) }
+        while mayRunNext {
+            let step = steps.removeFirst()
+            if case .record(let record, _) = step { applied = record.end }
+            queue.clock?.note(applied.time)
+            runner.command { runner in
+                if let runner, !session.hasEnded { step.run(on: runner) }
+                if session.heldBytes.subtract(step.bytes, ordering: .relaxed).oldValue >= Self.heldBytesMax {
+                    session.wake()
+                }
+            }
+        }
+        log.applied.store(applied.index, ordering: .relaxed)
+        return true
+    }
+
+    /// Runs one slice of the entries that the other members have run while this replica was loaded. Returns false if it
+    /// has run none.
+    private func catchUp(in session: LogSession) -> Bool {
+        guard let runner = inlineRunner, let formerEnd = catchUpEnd else { return false }
+        // The next view does not wait for these entries.
+        guard !takesAll else {
+            queue.mark()
+            return false
+        }
+        // A slice runs twice as many entries as have come since the last slice, so the senders cannot outrun it.
+        let slice = ReplaySlice(leastIndex: applied.index + 2 * (open.end.index - formerEnd))
+        while mayRunNext {
+            let step = steps.removeFirst()
+            session.heldBytes.subtract(step.bytes, ordering: .relaxed)
+            guard case .record(let record, let callers) = step else {
+                step.run(on: runner)
+                continue
+            }
+            queue.clock?.note(record.end.time)
+            let last = runner.run(record, callers, within: slice)
+            applied = record.end
+            if last < record.end.index {
+                let tail = record.split { $1.index <= last }.tail
+                steps.prepend(.record(tail, callers.filter { $0.number > last }))
+                session.heldBytes.add(steps[0].bytes, ordering: .relaxed)
+                applied = tail.start
+            }
+            if slice.ends(after: last) { break }
+        }
+        log.applied.store(applied.index, ordering: .relaxed)
+        catchUpEnd = mayRunNext ? open.end.index : nil
+        if catchUpEnd != nil { queue.mark() }
+        return true
+    }
+
+    // MARK: - Work that follows the held entries
+
+    private var isIdle: Bool { isLive && steps.isEmpty && open.isEmpty }
+
+    package func answer(_ queries: [OutgoingQuery]) {
+        if isFenced {
+            guard let refusal = fenceRefusal else { return holdCaller(.queries(queries)) }
+            return InFlight.queries(queries).fail(refusal, queries: refusal)
+        }
+        guard !isIdle else { return runner.answer(queries) }
+        if isLive { runner.answer(queries.filter { $0.way == .local }) }
+        let later = queries.filter { !isLive || $0.way != .local }
+        if !later.isEmpty { holdCaller(.queries(later)) }
+    }
+
+    package func serve(_ call: MemberCall) {
+        if isIdle, !isFenced { runner.serve(call) } else { holdCaller(.call(call)) }
+    }
+
+    /// Holds a step that no ring limits. Now and then it drops those whose callers have given up.
+    private func holdCaller(_ step: Step) {
+        hold(step)
+        guard steps.count >= 1024, steps.count.nonzeroBitCount == 1 else { return }
+        steps.removeAll { step in
+            switch step {
+            case .queries(let queries): InFlight.queries(queries).isAnswered
+            case .call(let call): call.deadline < now()
+            default: false
+            }
+        }
+    }
+
+    package func execute(_ message: KeptMessage) { message.withMessage { order($0, nil) } }
+
+    package func setRunsEffects(_ runsEffects: Bool) {
+        if isIdle || session == nil { runner.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
+    }
+
+    package func driveEffects() -> Int64? {
+        guard isLive else { return nil }
+        return isFenced ? Duration.milliseconds(100).deadline : runner.driveEffects()
+    }
+
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.inspect(body) }
+
+    // MARK: - Views
+
+    /// Logs the beginning of a view. A member without a replica so far has the best log of a recovery.
+    package func begin(_ view: View, _ part: GroupPart) {
+        if session == nil { loadOwnLog(skipping: part.skipped) }
+        flush()
+        takesAll = false
+        ordered = part.members.map { _ in 0 }
+        open = LogRecord(after: open.end, term: part.term)
+        let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
+        let logged = LoggedView(view, part.members, level: part.level, term: part.term, history: part.history)
+        let time = part.recoveryTime ?? view.change?.time
+        WireWriter.bytes(ofPlain: logged).withUnsafeBytes {
+            open.append(LogEntry(kind, sender: 0, time: time?.nanoseconds ?? 0, payload: $0))
+        }
+        flush()
+    }
+
+    // The actor learns of views from the log.
+    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) { takesAll = false }
+
+    package func note(_ change: GroupView) {}
+
+    package func noteEnd() { takesAll = true }
+
+    /// Follows the catalogue's record of the group.
+    func follow(_ entry: DurableEntry, in view: View, among replicas: [View.Member]) {
+        voter.follow(entry, in: view)
+        let former = holders
+        let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
+        holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
+        hasVoted = [:]
+        for place in places where entry.stage == .voting {
+            hasVoted[place] = !entry.waits(for: replicas[place].incarnation)
+        }
+        awaitsMarks = entry.vote.sets.last?.isThin == true && log.node.rules.contains(.mark)
+        if former != holders { queue.mark() }
+        requiredVerdict = entry.vote.requiredVerdict
+        if owesSnapshot { snapshotIfDue() }
+    }
+
+    // MARK: - The end
+
+    /// Fails the callers of all held steps, which may still run.
+    func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
+        for step in steps {
+            switch step {
+            case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
+            case .message(_, let waiting): waiting?.fail(unknown, queries: error)
+            case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
+            case .call, .runsEffects: break
+            }
+        }
+    }
+
+    /// Discards the replica. The next one is loaded from the log.
+    func unload() {
+        guard session.take() != nil else { return }
+        log.endSession()
+        flush()
+        failCallers(.undelivered, queries: .unanswered)
+        for case .call(let call) in steps {
+            call.refuse("The member has no replica of the group any more. Ask another member.")
+        }
+        for reply in exchange(&snapshotRequests, with: []) + (snapshotInProgress.take() ?? []) {
+            reply.fail(LockstepError.unanswered)
+        }
+        stage = .loading
+        steps = []
+        committed = 0
+        catchUpEnd = nil
+    }
+
+    package func stopEffects() {
+        voter.stop()
+        runner.stopEffects()
+    }
+
+    package func close() { runner.close() }
+}

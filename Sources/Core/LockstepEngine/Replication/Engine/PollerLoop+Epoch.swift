@@ -1,0 +1,428 @@
+import DequeModule
+import LockstepFabric
+import LockstepProtocol
+import Synchronization
+
+// The shards of a node from one view to the next.
+extension PollerLoop {
+    /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
+    func wedge() -> [ReceivedAtWedge] {
+        isWedged = true
+        delayMeter.endView()
+        endSpreading()
+        defer { poller.progress.endShard() }
+        return shards.value.engines.enumerated().compactMap { shard, engine in
+            // The watchdog bounds the wait for a canary's update.
+            poller.progress.begin(shard: shard)
+            return engine?.value.wedge(fabric)
+        }
+    }
+
+    /// The groups whose state this node was given.
+    var restoredGroups: [GroupID] {
+        shards.value.engines.compactMap { $0?.value.isRestored == true ? $0?.value.group : nil }
+    }
+
+    /// Ends the view at its trims, and begins the next.
+    ///
+    /// - Parameters:
+    ///   - catalogue: The first poller's catalogue in the new view; nil on the first poller itself.
+    ///   - connect: Adds the memory of new members to the fabric, and removes the memory of departed members.
+    func install(
+        _ next: View, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
+        connect: (any Fabric) -> Void
+    ) {
+        leaveView(trim, catalogue)
+        // The other pollers need the catalogue of the view's end, which may have begun further durable groups.
+        for other in others { other.run { [last = self.catalogue] in $0.take(last) } }
+        endSpreading()
+        bulk?.pool.leaveView()
+        connect(fabric)
+        changes = (self.catalogue.state.isSearching ? changes : []) + [next.change].compactMap(\.self)
+        view = next
+        isWedged = false
+        deferredView.reset()
+        // A state that is arriving outlasts the view. All other states are requested again.
+        transfers = transfers.filter { shards.value[$0]?.value.backlog?.isPromising == true }
+        waitingTransfers = []
+        beginSpreading()
+        if let catalogue { take(catalogue) }
+        let all = Array(shards.value.engines.indices)
+        gatherWrites(of: all) {
+            for shard in all { enter(shard) }
+            beginTransfers()
+            shards.value.noteAllDoorbells()
+            for shard in all { answerSearch(shard) }
+            afterCatalogue(in: all)
+        }
+    }
+
+    /// Lets the entries and the votes that `body` queues for some shards share their writes.
+    private func gatherWrites(of changed: [Int], _ body: () -> Void) {
+        for shard in changed {
+            if let durable = shards.value[shard]?.value.durable { return durable.log.node.gather(body) }
+        }
+        body()
+    }
+
+    /// Lets large messages be spread in the present view.
+    func beginSpreading() {
+        guard !hasEnded else { return }
+        relay = bulk?.enter(view, on: fabric) { [poller] number, body in
+            poller.run { loop in if loop.view.number == number, let relay = loop.relay { body(relay) } }
+        }
+    }
+
+    /// Ends the spreading in this view. No block is taken after the wedge, because the next view uses the same slots.
+    func endSpreading() {
+        relay = nil
+        bulk?.wedge()
+    }
+
+    private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
+        // The catalogue comes first: its updates may begin groups, but only in the next view.
+        for engine in shards.value.engines {
+            guard let engine else { continue }
+            guard let shardID = engine.value.active?.value.part.shardID else {
+                logMissedView(of: engine.place)
+                continue
+            }
+            let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
+            engine.value.leave(at: trim(shardID), dropping: refused)
+        }
+    }
+
+    /// Logs the ending view for a durable group that began after this node had wedged. Other replicas may have logged that view.
+    private func logMissedView(of engine: ThreadBound<ShardEngine>.Place) {
+        guard rules.contains(.missedView), !engine.value.hasFailed, let durable = engine.value.durable,
+            let part = catalogue.state.part(in: engine.value.group, of: view), part.isWhole
+        else { return }
+        engine.value.hadReplica = true
+        durable.begin(view, part)
+    }
+
+    /// Begins to take part in a group in this view, if it is active and this node is one of its replicas.
+    func enter(_ shard: Int) {
+        guard let engine = shards.value[shard], !engine.value.hasFailed else { return }
+        let group = engine.value.group
+        let isSuspended = catalogue.state.suspension(of: group) != nil
+        chooseWay(of: engine.value.queue)
+        noteStop(of: engine)
+        // Last, because entering a view ends the queue's refusal.
+        defer { followAudit(of: engine) }
+        if engine.value.isActive {
+            if !isSuspended { engine.value.resume() }
+            return
+        }
+        // Other members may have begun in this view. They deliver nothing in it, since this node receives nothing.
+        guard !isWedged else { return }
+        let part =
+            shard == CatalogueShard.index ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
+        if let part {
+            engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
+            shards.value.connect(part.shardID, to: shard)
+            shards.value.noteChanged(shard)
+            if engine.value.needsState {
+                // A suspended group may need this replica, so it does not wait for a turn behind groups that serve.
+                if isSuspended { waitingTransfers.prepend(shard) } else { waitingTransfers.append(shard) }
+                beginTransfers()
+            }
+        } else if catalogue.state.isLost(group) {
+            engine.value.fail(LockstepError.stateLost(group))
+        } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
+            engine.value.fail(LockstepError.outvoted(group))
+        } else if catalogue.state.durable(group)?.stage == .recovering {
+            engine.value.becomeSpare(of: nil)
+        } else if catalogue.state.isSpare(in: group, of: view) {
+            engine.value.becomeSpare(of: catalogue.state.replicasElsewhere(of: group, in: view))
+        }
+    }
+
+    /// Sends this node's calls of a group to its own replica, or to other members. Before a replica moves away, its calls are answered.
+    private func chooseWay(of queue: SendQueue) {
+        let way = catalogue.state.way(to: queue.group, in: view)
+        queue.setDetoured(way != .ownReplica)
+        guard case .leavingReplica(let move) = way,
+            queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
+        else { return }
+        Task(executorPreference: PollerTasks(poller)) { [poller] in
+            try await queue.finishCalls()
+            poller.run { $0.announce(.drained(group: queue.group.name, move: move)) }
+        }
+    }
+
+    /// Every member of a view has the catalogue; a new member receives it from another.
+    private var cataloguePart: GroupPart {
+        GroupPart(
+            shardID: CatalogueShard.id, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
+            copiesMessages: true,
+            members: view.members,
+            unavailableMethods: UnavailableMethods(), level: 1, isWhole: catalogue.isWhole,
+            sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil, mixesBuilds: false
+        )
+    }
+
+    /// Acts on a change of the catalogue: groups may have become active, or wait for a view in which they have more
+    /// replicas.
+    func noteCatalogue() {
+        let changed = ownCatalogue?.takeChangedGroups()
+        enter(changed)
+        if deferredView.follow(catalogue.state, changed: changed, in: view) { membership.requestView(in: view.number) }
+        for other in others {
+            other.run { [catalogue] loop in
+                loop.take(catalogue)
+                loop.enter(changed)
+            }
+        }
+    }
+
+    /// Applies a change of the catalogue to some groups; nil stands for all groups.
+    private func enter(_ groups: Set<GroupID>?) {
+        let changed =
+            groups?.compactMap { shards.value.shardOfGroup[$0] }.sorted() ?? Array(shards.value.engines.indices)
+        gatherWrites(of: changed) {
+            for shard in changed { enter(shard) }
+            afterCatalogue(in: changed)
+        }
+    }
+
+    private func afterCatalogue(in changed: [Int]) {
+        answerReplicaWaiters()
+        answerLeaveWaiters()
+        guard catalogue.isWhole else { return }
+        onCatalogue?(catalogue.state, view)
+        if let book = ownCatalogue?.state.quarantines { poller.lags.quarantineBook.withLock { $0 = book } }
+        reportEnds()
+        let engines = changed.compactMap { shards.value[$0] }
+        for engine in engines where !engine.value.hasFailed {
+            guard let entry = catalogue.state.durable(engine.value.group) else { continue }
+            // A holder votes after it has logged the view, which it does at the view's end if it had wedged before.
+            if !engine.value.isActive, entry.isHolder(view.me.incarnation) { continue }
+            engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
+            if entry.stage == .voting { delayMeter.watch(engine.value.queue.shard) }
+        }
+        for engine in engines {
+            guard let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
+                let answer = engine.value.evaluatePlacement(question.request, as: question.number)
+            else { continue }
+            announce(.placed(group: engine.value.group.name, question: question.number, answer))
+        }
+    }
+
+    /// Notes that the process of a node has ended, or has left this cluster for good.
+    package func noteEnd(of node: UInt64) {
+        ended.insert(node)
+        reportEnds()
+    }
+
+    private func reportEnds() {
+        guard !ended.isEmpty else { return }
+        for node in catalogue.state.waitsForEnds.intersection(ended) { announce(.ended(node: node)) }
+        // A later view may wait for the end of a node that is a member now.
+        ended.formIntersection(view.members.map(\.incarnation))
+    }
+
+    /// Marks the shards that need the lease for a turn, because the lease holds again.
+    package func noteLease() {
+        for (shard, engine) in shards.value.engines.enumerated() where engine?.value.needsLease == true {
+            shards.value.noteChanged(shard)
+        }
+    }
+
+    // MARK: - State for late joiners
+
+    /// The most states that a poller receives at once. Each takes a thread, buffers and descriptors here and at its source.
+    private static let transfersMax = 32
+
+    /// Requests the states of waiting shards, as far as there is room for further transfers.
+    private func beginTransfers() {
+        transfers = transfers.filter { !hasFailed(shard: $0) && shards.value[$0]?.value.backlog?.isDiscarding == false }
+        while transfers.count < Self.transfersMax, let shard = waitingTransfers.popFirst() {
+            guard let engine = shards.value[shard], engine.value.needsState else { continue }
+            if engine.value.backlog?.isDiscarding == false { transfers.insert(shard) }
+            membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
+        }
+    }
+
+    /// Announces that this node lacks a shard's state, if the members are searching for that state.
+    private func answerSearch(_ shard: Int) {
+        guard let engine = shards.value[shard], catalogue.state.asksForState(of: engine.value.group, in: view),
+            !engine.value.mayBeRestored
+        else { return }
+        announce(.unrestored(group: engine.value.group.name, view: view.number))
+    }
+
+    /// Returns the progress of the state transfer that a shard waits for; nil if the shard has its state.
+    func transfer(to shard: Int) -> GroupStatus.Transfer? {
+        guard shards.value[shard]?.value.isRestoring == true, let transfer = membership.transfer(to: shard),
+            let source = view.members.first(where: { $0.incarnation == transfer.source })
+        else { return nil }
+        return GroupStatus.Transfer(
+            source: source.name, bytes: transfer.bytes, fraction: transfer.fraction,
+            duration: .nanoseconds(now() - transfer.began)
+        )
+    }
+
+    /// Returns a sentence about the load or the state transfer that delays the calls of a group; nil if there is none.
+    package func progress(of group: GroupID) -> String? {
+        guard let shard = shards.value.shardOfGroup[group] else { return nil }
+        func text(_ fraction: Double, _ duration: Duration) -> String {
+            "\(Int(fraction * 100)) % after \(duration.components.seconds) seconds."
+        }
+        if let load = shards.value[shard]?.value.durable?.load {
+            return "This node is still loading the group from its disk: \(text(load.fraction, load.duration))"
+        }
+        if let transfer = transfer(to: shard) {
+            return
+                "This node is still receiving the state from \"\(transfer.source)\": \(text(transfer.fraction, transfer.duration))"
+        }
+        return catalogue.state.placement(of: group, in: view)?.restoring.first.map {
+            "The member \"\($0)\" is receiving the state; `lockstep status` shows its progress."
+        }
+    }
+
+    /// Hands over the state of a group at this moment of a view, for another member: nil if this node is not in that
+    /// view, or has not got the state itself.
+    func giveState(of group: GroupID, in number: UInt64, _ body: @escaping ShardEngine.StateRequest) {
+        guard number == view.number, let engine = shards.value[group] else { return body(nil) }
+        engine.value.giveState(body)
+    }
+
+    /// Begins to restore a shard from another member's state, unless the shard cannot use it.
+    func putState(_ shard: Int, position: UInt64, in number: UInt64, _ snapshot: ReplicaSnapshot) {
+        guard number == view.number, let engine = shards.value[shard], engine.value.needsState,
+            engine.value.active?.value.core.maySkip(to: position) == true
+        else {
+            return snapshot.finish()
+        }
+        do throws(ProtocolError) {
+            try engine.value.restore(from: snapshot, at: position) { [poller] attempt, result in
+                poller.run { $0.finishRestoring(shard, attempt, result) }
+            }
+        } catch {
+            snapshot.finish()
+            engine.value.fail(error)
+        }
+    }
+
+    /// Gives up restoring a shard, because no member can provide its state.
+    func giveUpState(_ shard: Int, in number: UInt64, because reason: String) {
+        guard number == view.number, let engine = shards.value[shard], engine.value.needsState else { return }
+        refuseState(shard, because: LockstepError.notGiven(engine.value.group, reason))
+    }
+
+    private func refuseState(_ shard: Int, because error: LockstepError) {
+        guard let engine = shards.value[shard] else { return }
+        engine.value.refuseState(because: error)
+        beginTransfers()
+        // Without the catalogue this node cannot be a member.
+        if shard == CatalogueShard.index { return membership.giveUp(error) }
+        announce(.refused(group: engine.value.group.name, reason: error.message.cutToSentence))
+        answerSearch(shard)
+    }
+
+    private func finishRestoring(_ shard: Int, _ attempt: UInt64, _ result: Result<Void, any Error>) {
+        guard let engine = shards.value[shard], engine.value.attempt == attempt else { return }
+        let group = engine.value.group
+        switch result {
+        case .success:
+            engine.value.finishRestoring()
+            beginTransfers()
+        case .failure(is StateInterruption):
+            engine.value.loseState()
+            guard engine.value.needsState else { return answerSearch(shard) }
+            return membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
+        case .failure(let error as LockstepError) where error.code == .incompatible:
+            return refuseState(shard, because: error)
+        case .failure(let error):
+            return refuseState(shard, because: LockstepError.notRestored(group, error))
+        }
+        shards.value.noteChanged(shard)
+        if shard == CatalogueShard.index {
+            noteWholeCatalogue()
+            noteCatalogue()
+            others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }
+        } else {
+            announceRestored(shard, attempt)
+            if isWedged, let shardID = engine.value.active?.value.part.shardID {
+                membership.noteRestored(group: shardID, in: view.number)
+            }
+        }
+    }
+
+    /// Tells all members that a shard has its state. A durable replica first writes the entries that came during the transfer,
+    /// because the group would wait for those entries once the replica is a holder.
+    private func announceRestored(_ shard: Int, _ attempt: UInt64) {
+        guard let engine = shards.value[shard] else { return }
+        let update = CatalogueUpdate.restored(group: engine.value.group.name)
+        guard let durable = engine.value.durable else { return announce(update) }
+        durable.flush()
+        durable.log.node.apply(nil, in: durable.session) { [poller] failure in
+            guard failure == nil else { return }
+            poller.run { if $0.shards.value[shard]?.value.attempt == attempt { $0.announce(update) } }
+        }
+    }
+
+    /// Sends all members an update about this node's groups.
+    package func announce(_ update: CatalogueUpdate) {
+        Task(executorPreference: PollerTasks(poller)) { [catalogueQueue, membership] in
+            do {
+                try await catalogueQueue.send(update.encoded(), for: .none)
+            } catch let error as LockstepError where error.code == .messageTooLarge {
+                // The other members would wait for the update as long as this node is a member.
+                membership.giveUp(
+                    LockstepError(
+                        .messageTooLarge,
+                        """
+                        This node has left, because a report about its groups exceeds \(catalogueQueue.payloadMax) bytes. \
+                        Use fewer replicas, or shorter names for the nodes.
+                        """, cause: error))
+            } catch {
+                // After any other error, this node is no member any more.
+            }
+        }
+    }
+}
+
+/// The requests that a poller makes to the membership of its node.
+package protocol MembershipPort: Sendable {
+    /// Requests a new view, such as one in which a waiting member becomes a replica of a group.
+    func requestView(in view: UInt64)
+
+    /// Reports that this node, a late joiner, has received the catalogue in `view`.
+    func noteCatalogue(in view: UInt64)
+
+    /// Reports that this node has received the state of a group in a view that it has wedged.
+    func noteRestored(group: Int, in view: UInt64)
+
+    /// Requests the state of a group from any of `sources`.
+    func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64)
+
+    /// Returns the progress of the last request for a shard's state.
+    func transfer(to shard: Int) -> StateProgress?
+
+    /// Makes this node leave, because it cannot be a member.
+    func giveUp(_ error: LockstepError)
+
+    /// Reports whether this node, which is about to leave, may do so now.
+    func noteLeaving(_ mayLeave: Bool)
+
+    /// The earliest deadline of the calls to single members; nil if none waits.
+    var callDeadline: Int64? { get }
+
+    /// Fails the calls whose deadline has passed.
+    func expireCalls(at now: Int64)
+
+    /// Fails all calls to single members, because this node is out of its cluster.
+    func endCalls(because error: LockstepError)
+}
+
+extension MembershipPort {
+    func noteLeaving(_ mayLeave: Bool) {}
+
+    var callDeadline: Int64? { nil }
+
+    func expireCalls(at now: Int64) {}
+
+    func endCalls(because error: LockstepError) {}
+}

@@ -1,0 +1,108 @@
+import Synchronization
+
+/// A caller that waits until a query of a replica returns a value.
+package struct StateWaiter: Sendable {
+    let reply = PendingReply(onCancel: .ends)
+    private let look: @Sendable (AnyObject, PendingReply) -> Void
+
+    /// - Parameter look: Answers the reply if the actor has the state that the caller waits for.
+    init(_ look: @escaping @Sendable (_ actor: AnyObject, PendingReply) -> Void) { self.look = look }
+
+    /// Looks at the replica, in its isolation and while it answers a query.
+    func look(at actor: AnyObject) {
+        if !reply.isAnswered { look(actor, reply) }
+    }
+
+    /// Looks at the replica, and returns the waiter's outcome; nil if it goes on waiting.
+    fileprivate func outcome(at actor: AnyObject) -> PendingReply? {
+        let outcome = PendingReply()
+        look(actor, outcome)
+        return outcome.isAnswered ? outcome : nil
+    }
+}
+
+/// The callers that wait for a condition on a replica's state. The replica's thread checks them after each update;
+/// without waiters, that costs one load.
+package final class StateWaiters: Sendable {
+    private let hasAny = Atomic<Bool>(false)
+    /// True if answers are held back until ``show()``.
+    private let isHeld = Atomic<Bool>(false)
+    private let state = Mutex(State())
+
+    package var count: Int { state.withLock { $0.waiters.count } }
+
+    private struct State {
+        var waiters: [StateWaiter] = []
+        /// The answers that are held back.
+        var held = HeldAnswers()
+        var failure: LockstepError?
+    }
+
+    var isEmpty: Bool { !hasAny.load(ordering: .relaxed) }
+
+    /// Adds a waiter that has checked the present state, on the replica's thread.
+    func add(_ waiter: StateWaiter) {
+        let failure = state.withLock { state -> LockstepError? in
+            if let full = CallLimit.refusal(at: state.waiters.count, waitingFor: "a state of the replica") {
+                return full
+            }
+            if state.failure == nil, !waiter.reply.isAnswered {
+                state.waiters.append(waiter)
+                hasAny.store(true, ordering: .relaxed)
+            }
+            return state.failure
+        }
+        if let failure { waiter.reply.fail(failure) }
+    }
+
+    /// Checks the waiters' conditions after the replica has changed.
+    func look(at actor: AnyObject) {
+        let waiters = state.withLock(\.waiters)
+        guard isHeld.load(ordering: .relaxed) else {
+            for waiter in waiters { waiter.look(at: actor) }
+            return forgetAnswered()
+        }
+        for waiter in waiters {
+            guard let outcome = waiter.outcome(at: actor) else { continue }
+            state.withLock { state in
+                state.held.hold(outcome, for: waiter.reply)
+                state.waiters.removeAll { $0.reply === waiter.reply }
+            }
+        }
+    }
+
+    /// Holds answers back until ``show()``.
+    func hold() { isHeld.store(true, ordering: .relaxed) }
+
+    /// Gives the answers that were held back.
+    func show() {
+        isHeld.store(false, ordering: .relaxed)
+        guard !isEmpty else { return }
+        var held = state.withLock { state in
+            defer { state.held = HeldAnswers() }
+            return state.held
+        }
+        held.show()
+        forgetAnswered()
+    }
+
+    /// Removes the waiters that were answered or have given up.
+    func forgetAnswered() {
+        state.withLock { state in
+            state.waiters.removeAll { $0.reply.isAnswered }
+            hasAny.store(!state.waiters.isEmpty || !state.held.isEmpty, ordering: .relaxed)
+        }
+    }
+
+    /// Fails all present and future waiters, because nothing is delivered any more.
+    func end(because error: LockstepError) {
+        var (waiters, held) = state.withLock { state in
+            state.failure = state.failure ?? error
+            defer { state.held = HeldAnswers() }
+            return (state.waiters, state.held)
+        }
+        for waiter in waiters { waiter.reply.fail(error) }
+        held.fail(error)
+        forgetAnswered()
+    }
+}

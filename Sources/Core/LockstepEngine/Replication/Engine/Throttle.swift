@@ -1,0 +1,77 @@
+import Synchronization
+
+/// Delays a node's new calls of a group while the group's outbox is long, so that its calls of other groups keep up.
+///
+/// An outbox that does not shrink has a target that is down. Delaying calls would then stop this group too, so the throttle opens.
+package final class Throttle: Sendable {
+    /// The number of calls in the outbox from which new calls wait, until half of them are left.
+    static let callsMax = 8192
+    private static let tick = Duration.milliseconds(10)
+    /// The number of ticks without progress after which the throttle opens.
+    private static let patience = 25
+
+    private struct State {
+        /// Answered at each tick, and when the throttle opens; nil while it is open.
+        var gate: PendingReply?
+        var progress: UInt64 = 0
+        var idleTicks = 0
+        var isTicking = false
+    }
+
+    private let closed = Atomic<Bool>(false)
+    private let state = Mutex(State())
+
+    var isClosed: Bool { closed.load(ordering: .relaxed) }
+
+    /// Follows the outbox.
+    ///
+    /// - Parameter progress: A number that changes whenever a call leaves the outbox.
+    func note(calls: Int, progress: UInt64) {
+        let (passed, startsTicking) = state.withLock { state -> (PendingReply?, Bool) in
+            if progress != state.progress {
+                state.progress = progress
+                state.idleTicks = 0
+            }
+            if calls <= Self.callsMax / 2 { return (open(&state), false) }
+            guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.patience else {
+                return (nil, false)
+            }
+            state.gate = PendingReply(onCancel: .waitsOn)
+            closed.store(true, ordering: .relaxed)
+            return (nil, !exchange(&state.isTicking, with: true))
+        }
+        passed?.succeed(())
+        if startsTicking { Task { repeat { try await sleep(for: Self.tick) } while goesOn() } }
+    }
+
+    private func open(_ state: inout State) -> PendingReply? {
+        closed.store(false, ordering: .relaxed)
+        return state.gate.take()
+    }
+
+    /// Lets the waiting tasks check their deadlines. Returns false if the throttle is open now.
+    private func goesOn() -> Bool {
+        let (passed, isTicking) = state.withLock { state in
+            state.idleTicks += 1
+            state.isTicking = state.gate != nil && state.idleTicks < Self.patience
+            let passed = state.isTicking ? exchange(&state.gate, with: PendingReply(onCancel: .waitsOn)) : open(&state)
+            return (passed, state.isTicking)
+        }
+        passed?.succeed(())
+        return isTicking
+    }
+
+    /// Returns when the throttle is open.
+    package nonisolated(nonsending) func pass(by deadline: Int64, in group: GroupID) async throws {
+        while isClosed, let gate = state.withLock(\.gate) {
+            try Task.checkCancellation()
+            guard now() < deadline else {
+                throw LockstepError(
+                    .overloaded,
+                    "The call did not run, because \"\(group)\" calls other groups faster than they answer. Make fewer calls at once."
+                )
+            }
+            try await gate.value(as: Void.self)
+        }
+    }
+}

@@ -1,0 +1,117 @@
+import LockstepProtocol
+
+/// A call to one member, as it reaches that member.
+package struct MemberCall: Sendable {
+    /// The incarnation of the member that calls.
+    package let caller: UInt64
+    package let group: GroupID
+    /// The caller's view. The call runs in that view or in a later one.
+    package let view: UInt64
+    /// The consistency of a query. A direct method sees the state as it is.
+    package let way: QueryWay
+    /// The time at which the caller stops waiting, on the monotonic clock.
+    package let deadline: Int64
+    /// The encoded call: a ``CallHeader`` of a kind that asks for an answer, and the arguments.
+    package let payload: [UInt8]
+    /// Takes the outcome to the caller; called once.
+    let reply: @Sendable (MemberReply) -> Void
+
+    package init(
+        caller: UInt64, group: GroupID, view: UInt64, way: QueryWay, deadline: Int64, payload: [UInt8],
+        reply: @escaping @Sendable (MemberReply) -> Void
+    ) {
+        self.caller = caller
+        self.group = group
+        self.view = view
+        self.way = way
+        self.deadline = deadline
+        self.payload = payload
+        self.reply = reply
+    }
+
+    /// Replies that the call did not run, and why.
+    func refuse(_ reason: String) { reply(.refused(reason)) }
+}
+
+/// The reply to a call to one member.
+package enum MemberReply: Sendable {
+    /// The call ran, or its method rejected it.
+    case answered(EncodedAnswer)
+    /// The call did not run.
+    case refused(String)
+
+    /// Returns the reply, with an error in place of a result that exceeds a limit.
+    func limited(to limit: ValueLimit) -> MemberReply {
+        if case .answered(let answer) = self { .answered(answer.limited(to: limit)) } else { self }
+    }
+}
+
+// MARK: - On the wire
+
+/// A call to one member, as it travels.
+@Wire
+package struct MemberCallBytes: Hashable, Sendable, Codable {
+    /// The mesh's number for these messages.
+    static let kind: UInt16 = 2
+
+    package let group: GroupID
+    /// The number of the caller's view.
+    package let view: UInt64
+    package let way: QueryWay
+    /// The time that the caller waits, in nanoseconds.
+    package let patience: Int64
+    /// The call in the format of ``CallHeader``, with the number of the question.
+    package let payload: [UInt8]
+
+    package init(group: GroupID, view: UInt64, way: QueryWay, patience: Int64, payload: [UInt8]) {
+        self.group = group
+        self.view = view
+        self.way = way
+        self.patience = patience
+        self.payload = payload
+    }
+
+    /// The number by which the caller recognizes the answer.
+    var question: UInt64 { questionInPayload ?? 0 }
+
+    private var questionInPayload: UInt64? { payload.withUnsafeBytes { CallHeader($0)?.question(in: $0) } }
+}
+
+extension MemberCallBytes: ControlValue {
+    package var isValid: Bool { group.name.fitsName && way != .readIndex && patience >= 0 && questionInPayload != nil }
+}
+
+/// The reply to a call to one member, as it travels.
+@Wire
+enum MemberReplyBytes: Codable {
+    /// The time is that of the latest update that has run on the member.
+    case answered(UInt64, EncodedOutcome, time: Int64)
+    case refused(UInt64, String)
+
+    /// The mesh's number for these messages.
+    static let kind: UInt16 = 3
+
+    init(question: UInt64, _ reply: MemberReply, at time: Int64) {
+        switch reply {
+        case .answered(let answer): self = .answered(question, EncodedOutcome(answer), time: time)
+        case .refused(let reason): self = .refused(question, reason.cutToSentence)
+        }
+    }
+
+    var question: UInt64 {
+        switch self {
+        case .answered(let question, _, _), .refused(let question, _): question
+        }
+    }
+
+    var reply: MemberReply {
+        switch self {
+        case .answered(_, let outcome, _): .answered(outcome.answer)
+        case .refused(_, let reason): .refused(reason)
+        }
+    }
+}
+
+extension MemberReplyBytes: ControlValue {
+    var isValid: Bool { true }
+}

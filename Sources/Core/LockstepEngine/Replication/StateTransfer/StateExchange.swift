@@ -1,0 +1,300 @@
+import LockstepFabric
+import Synchronization
+
+/// Gets the state of groups for replicas that come later, and gives it to others: in chunks, so that one node encodes
+/// while the other decodes, and neither needs memory for all of it twice.
+///
+/// `docs/internals/state-transfer.md` has the messages.
+package final class StateExchange: Sendable {
+    private let pollers: Pollers
+    private let mesh: any MeshPort
+    /// The number and the size of the messages in which a state travels.
+    private let messages: StateChunk.Slots
+    /// Returns true if a node can be handed memory; nil if there is no connection to the node.
+    private let sharesMemory: @Sendable (_ node: UInt64) -> Bool?
+    private let state = Mutex(State())
+    /// The pause after a refusal before the next member is asked, which may be about to get the state.
+    private let pause = Duration.milliseconds(5)
+    /// The interval between checks that other nodes are still taking chunks.
+    private let lookPause = Duration.milliseconds(20)
+
+    private struct State {
+        var searches = StateSearches()
+        /// The members that the searches ask, by incarnation.
+        var sources: [UInt64: MeshNode] = [:]
+        /// The states being received, by request number.
+        var incoming: [UInt64: (source: UInt64, state: IncomingState)] = [:]
+        /// The states being sent to other nodes.
+        var outgoing: [Receiver: OutgoingState] = [:]
+        /// The number of chunk acknowledgements from other nodes.
+        var taken: UInt64 = 0
+        var hasEnded = false
+    }
+
+    private struct Receiver: Hashable {
+        let node: UInt64
+        let request: UInt64
+    }
+
+    package init(
+        pollers: Pollers, mesh: any MeshPort, messages: StateChunk.Slots = .messages,
+        sharesMemory: @escaping @Sendable (_ node: UInt64) -> Bool?
+    ) {
+        self.pollers = pollers
+        self.mesh = mesh
+        self.messages = messages
+        self.sharesMemory = sharesMemory
+    }
+
+    // MARK: - Members that come and go
+
+    /// Ends the transfers with all nodes but `members`. Replicas that need their state ask anew.
+    package func keep(only members: Set<UInt64>) {
+        state.withLock { state in
+            state.searches.endOpen()
+            state.sources = state.sources.filter { members.contains($0.key) }
+        }
+        end { !members.contains($0) }
+    }
+
+    /// The connection to a node has ended: data in transit is lost.
+    package func noteDisconnected(_ node: UInt64) {
+        end { $0 == node }
+        for request in state.withLock({ $0.searches.open(at: node) }) { refuse(request, because: nil) }
+    }
+
+    private func end(where isGone: (_ node: UInt64) -> Bool) {
+        let (incoming, outgoing) = state.withLock { state in
+            (
+                state.incoming.values.filter { isGone($0.source) }.map(\.state),
+                state.outgoing.filter { isGone($0.key.node) }.map(\.value)
+            )
+        }
+        for incoming in incoming { incoming.end(because: .isGone) }
+        for outgoing in outgoing { outgoing.end(because: .isGone) }
+    }
+
+    /// Ends all transfers, because this node is out of the cluster.
+    package func close() {
+        let former = state.withLock { state in
+            defer { state = State(hasEnded: true) }
+            return state
+        }
+        for (_, incoming) in former.incoming.values { incoming.end(because: .hasEnded) }
+        for outgoing in former.outgoing.values { outgoing.end(because: .hasEnded) }
+    }
+
+    // MARK: - Asking
+
+    /// Asks the sources in turn for a group's state, until one sends it or the view ends.
+    package func ask(_ sources: [View.Member], for group: GroupID, shard: Int, in view: UInt64) {
+        guard !sources.isEmpty else { return }
+        state.withLock { state in
+            guard !state.hasEnded else { return }
+            state.searches.begin(sources.map(\.incarnation), for: group, shard: shard, in: view)
+            for source in sources { state.sources[source.incarnation] = MeshNode(source) }
+        }
+        askNext(shard)
+    }
+
+    private func askNext(_ shard: Int) {
+        switch state.withLock({ $0.searches.next(shard) }) {
+        case .ask(let question):
+            guard sharesMemory(question.source) != nil else {
+                if let node = state.withLock({ $0.sources[question.source] }) { mesh.connect(to: node) }
+                return refuse(question.request, because: nil)
+            }
+            mesh.send(
+                .giveState(
+                    group: question.group.name, request: question.request, view: question.view,
+                    log: pollers.log?[question.group]?.request(acceptingLess: question.isRepeated)),
+                to: question.source
+            )
+        case .isHopeless(let view, let reasons):
+            pollers.poller(ofShard: shard).run {
+                $0.giveUpState(shard, in: view, because: reasons.joined(separator: " "))
+            }
+        case .isOver:
+            break
+        }
+    }
+
+    /// Returns the progress of a shard's last search: the source, the start time, and the amount received.
+    package func progress(of shard: Int) -> StateProgress? {
+        state.withLock { state -> StateProgress? in
+            guard let search = state.searches.progress(of: shard) else { return nil }
+            let (bytes, fraction) = state.incoming[search.request]?.state.progress ?? (0, 0)
+            return StateProgress(source: search.source, began: search.began, bytes: bytes, fraction: fraction)
+        }
+    }
+
+    // MARK: - Taking
+
+    /// Takes a message of another node: a request for a state, or an answer to one.
+    package func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
+        switch message {
+        case .giveState(let group, let request, let view, let log):
+            give(GroupID(group), log, in: view, to: Receiver(node: node, request: request))
+        case .state(let request, let position, let updates, let executed, let slots):
+            guard let (shard, view, incoming) = accept(request, slots, descriptor) else {
+                return mesh.send(.tookChunks(request: request, count: .max), to: node)
+            }
+            let snapshot = ReplicaSnapshot(updates: updates, executed: executed, state: .incoming(incoming))
+            pollers.poller(ofShard: shard).run { $0.putState(shard, position: position, in: view, snapshot) }
+        case .chunk(let request, let chunk):
+            guard let incoming = state.withLock({ $0.incoming[request]?.state }) else {
+                return mesh.send(.tookChunks(request: request, count: .max), to: node)
+            }
+            incoming.put(chunk)
+        case .noState(let request, let reason):
+            refuse(request, because: reason)
+        case .tookChunks(let request, let count):
+            let outgoing = state.withLock { state in
+                state.taken += 1
+                return state.outgoing[Receiver(node: node, request: request)]
+            }
+            if count == .max { outgoing?.end(because: .isNotWanted) } else { outgoing?.note(taken: count) }
+        default:
+            break
+        }
+    }
+
+    private func accept(
+        _ request: UInt64, _ slots: StateChunk.Slots?, _ descriptor: Descriptor?
+    ) -> (shard: Int, view: UInt64, incoming: IncomingState)? {
+        var block: SharedMemoryBlock?
+        if let slots {
+            // Memory that cannot be mapped is refused below.
+            block = descriptor.flatMap {
+                slots.isSound ? try? SharedMemoryBlock(mapping: $0.number, size: slots.bytes) : nil
+            }
+            guard block != nil else {
+                // The state is requested again: there may be memory for it then.
+                refuse(request, because: nil)
+                return nil
+            }
+        }
+        return state.withLock { state in
+            guard !state.hasEnded, let (shard, view, source) = state.searches.accept(request) else { return nil }
+            let incoming = IncomingState(in: block, slots) { [weak self] progress in
+                self?.note(progress, of: request, from: source)
+            }
+            state.incoming[request] = (source, incoming)
+            return (shard, view, incoming)
+        }
+    }
+
+    private func note(_ progress: IncomingState.Progress, of request: UInt64, from source: UInt64) {
+        switch progress {
+        case .taken(let count):
+            mesh.send(.tookChunks(request: request, count: count), to: source)
+        case .isOver(let isWhole):
+            state.withLock { _ = $0.incoming.removeValue(forKey: request) }
+            if !isWhole { mesh.send(.tookChunks(request: request, count: .max), to: source) }
+        }
+    }
+
+    private func refuse(_ request: UInt64, because reason: String?) {
+        let (shard, incoming) = state.withLock { state in
+            (state.searches.refuse(request, because: reason), state.incoming[request]?.state)
+        }
+        // If the state had begun to arrive, the replica asks again once it notices the interruption.
+        incoming?.end(because: .cannotBeGiven(reason ?? "The member that sent the state no longer has it."))
+        guard let shard else { return }
+        Task {
+            await sleepUnlessCancelled(for: pause)
+            askNext(shard)
+        }
+    }
+
+    // MARK: - Giving
+
+    /// Waits while other nodes fetch this node's state: until `isOver`, or until no chunk has been taken for `limit`.
+    package nonisolated(nonsending) func waitWhileGiving(limit: Duration, until isOver: () -> Bool) async throws {
+        var taken = state.withLock(\.taken)
+        var deadline = limit.deadline
+        while !isOver(), now() < deadline {
+            try await sleep(for: min(limit, lookPause))
+            let takenNow = state.withLock(\.taken)
+            if takenNow != taken {
+                taken = takenNow
+                deadline = limit.deadline
+            }
+        }
+    }
+
+    /// The progress of each state that is being sent to another member, from 0 to 1.
+    package var given: [Double] { state.withLock { $0.outgoing.values.map(\.progress) } }
+
+    /// The chunks that other members have still to take, for each transfer; an empty window without one.
+    package var resources: [ResourceUse] {
+        [ResourceUse(.transferChunks, 0, of: messages.count)] + state.withLock { $0.outgoing.values.map(\.use) }
+    }
+
+    /// Gives a member the state of a group as it is now.
+    private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver) {
+        let refuse: @Sendable (String?) -> Void = { [self] in
+            mesh.send(.noState(request: receiver.request, reason: $0?.cutToSentence), to: receiver.node)
+        }
+        pollers.poller(of: group).run { [self] loop in
+            loop.giveState(of: group, in: view) { [self] given in
+                guard let (position, snapshot) = given else { return refuse(nil) }
+                // The state is encoded on another thread, so that the replica keeps running.
+                BlockingThread.run(named: "lockstep-state") { [self] in
+                    defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
+                    let open = { try self.open(snapshot, bytes: $0, at: position, to: receiver) }
+                    do {
+                        switch (snapshot.state, log) {
+                        case (.captured(let captured), _): try captured.write(to: open(captured.weight))
+                        case (.logged(let send), let log?): try send(log, open)
+                        default: refuse(nil)
+                        }
+                    } catch let interruption as StateInterruption {
+                        // In the other cases the requesting node no longer wants the state.
+                        if case .isNotReady = interruption { refuse(nil) }
+                    } catch {
+                        refuse("\(error)")
+                    }
+                }
+            }
+        }
+    }
+
+    /// Announces a state of about `bytes` bytes to a member, and returns the sender of its chunks.
+    private func open(_ snapshot: ReplicaSnapshot, bytes: Int, at position: UInt64, to receiver: Receiver) throws
+        -> OutgoingState
+    {
+        guard
+            let outgoing = try? OutgoingState(
+                bytes: bytes, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
+                send: { [self] chunk in
+                    let message = ClusterMessage.chunk(request: receiver.request, chunk)
+                    mesh.sendPaced(ClusterMessage.kind, message.bytes, to: receiver.node)
+                }
+            )
+        else {
+            // There is no memory for it now.
+            throw StateInterruption.isNotReady
+        }
+        try state.withLock { state in
+            guard !state.hasEnded else { throw StateInterruption.hasEnded }
+            state.outgoing[receiver] = outgoing
+        }
+        let descriptor = try outgoing.block?.descriptor.map { try Descriptor(copying: $0) }
+        mesh.send(
+            .state(
+                request: receiver.request, position: position, updates: snapshot.updates, executed: snapshot.executed,
+                slots: outgoing.block == nil ? nil : outgoing.slots
+            ),
+            with: descriptor, to: receiver.node
+        )
+        return outgoing
+    }
+}
+
+extension MeshPort {
+    /// Sends a message to a node. Without a connection to it, nothing happens.
+    package func send(_ message: ClusterMessage, with descriptor: Descriptor? = nil, to node: UInt64) {
+        send(ClusterMessage.kind, message.bytes, with: descriptor, to: node)
+    }
+}

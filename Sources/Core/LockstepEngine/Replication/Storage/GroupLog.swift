@@ -1,0 +1,296 @@
+import LockstepFabric
+import LockstepLog
+import LockstepProtocol
+import Logging
+import Synchronization
+
+/// One hosted group's part of a node's log.
+package final class GroupLog: Sendable {
+    package let group: GroupID
+    package let node: NodeLog
+    let schema: ActorSchema
+    /// The schema that the directory had when another release opened it; nil if the release is the same.
+    let formerSchema: ActorSchema?
+    /// Nil unless the history is signed.
+    let signer: HistorySigner?
+    /// The index up to which the entries of the last session have run.
+    package let applied = Atomic<UInt64>(0)
+    /// True if other hosts have recorded a vote, and wait for this one.
+    let owesVote = Atomic<Bool>(false)
+    let build: UInt64
+    /// True if another release has hosted the group in this directory last.
+    let isNewRelease: Bool
+    package let crashNote: CrashNote?
+    /// The entry in which this build has crashed, if loading the log at the start would run it again.
+    package let poison: Poison?
+    let policy: SnapshotPolicy
+    private let state: Mutex<State>
+
+    private struct State {
+        /// The intact part of a damaged history. The files stay as they are until the group goes on from it.
+        var intact: HistoryReader?
+        var session: LogSession?
+        /// The index of the last snapshot, the size of the node's log at that point, and the time at which the next one is due.
+        var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
+        /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
+        var snapshotCost: Int?
+        /// The index of the first snapshot after the damage that was found since the start; nil until that snapshot is written.
+        var firstTrusted: UInt64? = 0
+    }
+
+    /// Reads and checks the stored history, and writes nothing. It blocks.
+    ///
+    /// - Parameter decode: Checks that a snapshot of another release can be decoded.
+    package init(
+        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy,
+        signing: HistorySigning? = nil, in node: NodeLog,
+        decode: (LoggedState) throws -> Void
+    ) throws {
+        self.group = group
+        self.schema = schema
+        self.policy = policy
+        self.node = node
+        var reader = node.store.reader(of: group.name, sharingReads: Self.pause)
+        let stored = reader.history.stored
+        try stored.checkSchema(of: group, in: node.store.disk.path)
+        self.build = build
+        isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
+        let former = isNewRelease ? stored.schema : nil
+        formerSchema = former
+        var release = former.map { ReleaseCheck(CallCheck(schema, after: [$0]), of: group, against: stored) }
+        let damage = try release?.verify(&reader, decode: decode) ?? reader.verify()
+        crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
+        if let crash = crashNote?.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) {
+            poison = try Poison(in: reader) { LogEntryID(before: $0) == crash.entry }
+        } else {
+            poison = nil
+        }
+        if !damage.isEmpty || reader.history.isDamaged {
+            let reason = damage.first?.description ?? "Batches are missing at the end of the log."
+            node.logger.warning(
+                "a log is damaged, and is repaired from its intact parts and the other members",
+                metadata: ["group": "\(group)", "reason": "\(reason)"])
+        }
+        let verified = reader.history
+        signer = try signing?.signer(of: group, resuming: &reader, in: node.store)
+        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader))
+    }
+
+    deinit { node.replaceSnapshotCost(state.withLock(\.snapshotCost), by: nil) }
+
+    /// A reader of the durable, intact history.
+    var reader: HistoryReader { intactPart { node.store.reader(of: group.name) } }
+
+    /// A reader for the segments that the node's other groups are about to read too: at a start, and for a member that comes back.
+    package var sharingReader: HistoryReader {
+        intactPart { node.store.reader(of: group.name, sharingReads: Self.pause) }
+    }
+
+    private func intactPart(of whole: () -> HistoryReader) -> HistoryReader {
+        let intact = state.withLock(\.intact)
+        let reader = whole()
+        // That reader keeps its files, which a compaction may have replaced since.
+        guard var intact else { return reader }
+        intact.history.metadata = reader.history.metadata
+        return intact
+    }
+
+    @Sendable package static func pause() {
+        let sleeper = Sleeper()
+        sleeper.sleep(since: sleeper.wakes, until: Duration.milliseconds(1).deadline)
+    }
+
+    /// Keeps the first state of a group that has no entries yet: the next process may create its actor with other arguments.
+    /// Cuts any other history to its retention, which may have been lowered because the disk is full. It blocks.
+    package func begin(with first: LoggedState) throws {
+        try node.start()
+        guard node.store.reader(of: group.name).history.end.index == 0 else { return try prune() }
+        // The manifest comes before all other files.
+        try node.wait(for: (group.name, { _ in }))
+        try node.keepingLocked {
+            let file = try first.write(at: LogPosition(), to: node.store).file
+            let notes = try signer?.sign(first: file.snapshot, in: reader)
+            let add: @Sendable (inout GroupHistory) -> Void = { history in
+                history.add(file.snapshot)
+                history.add(notes)
+            }
+            try node.wait(for: (group.name, add))
+        }
+        state.withLock { $0.intact = nil }
+    }
+
+    private func prune() throws {
+        let history = reader.history
+        guard state.withLock({ $0.intact == nil }),
+            history.oldestSnapshot(in: policy.retention) != history.snapshots.first
+        else { return }
+        try node.wait(for: (group.name, { [policy] in $0.keep(policy.retention) }))
+    }
+
+    // MARK: - Sessions
+
+    var session: LogSession? { state.withLock(\.session) }
+
+    /// Ends the present session, and begins one that goes on from the intact history.
+    func beginSession(waking wake: @escaping @Sendable () -> Void) -> LogSession {
+        endSession()
+        applied.store(0, ordering: .relaxed)
+        let session = LogSession(self, wake)
+        let intact = state.withLock { state in
+            state.session = session
+            return state.intact
+        }
+        if let intact {
+            node.apply((group.name, { $0.shorten(to: intact.history) })) { _ in self.state.withLock { $0.intact = nil }
+            }
+        }
+        return session
+    }
+
+    func endSession() { state.withLock { $0.session.take() }?.end() }
+
+    /// Marks a history as written by this release, and as skipping exactly `skipped`. Its snapshots must agree with
+    /// these skips.
+    func adopt(_ history: inout GroupHistory, skipping skipped: Set<LogEntryID>) {
+        var stored = history.stored
+        if !stored.skipped.isSubset(of: skipped) {
+            node.logger.warning(
+                "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
+        }
+        stored.noteRelease(schema, build: build)
+        // Without skips their term means nothing, and an unchanged history needs no write.
+        if !skipped.isEmpty || !stored.skipped.isEmpty { stored.skip(only: skipped) }
+        history.stored = stored
+    }
+
+    // MARK: - Votes
+
+    /// Records a vote after the group's queued entries, and calls `done` when both are durable.
+    ///
+    /// - Parameter isHolder: True if the log has all entries of the group, whatever it lacked before.
+    func record(_ vote: Vote, isHolder: Bool, then done: @escaping @Sendable () -> Void) {
+        let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build] history in
+            var stored = history.stored
+            stored.vote.merge(vote)
+            if isHolder {
+                history.isDamaged = false
+                stored.noteRelease(schema, build: build)
+            }
+            history.stored = stored
+        }
+        node.apply((group.name, apply)) { if $0 == nil { done() } }
+        if !node.rules.contains(.persistedBeforePublished), !vote.sets.isEmpty { done() }
+    }
+
+    /// Records a vote for which no member waits, so that it can share a write with the votes of other groups.
+    func recordLater(_ vote: Vote) {
+        let merge: @Sendable (inout GroupHistory) -> Void = { $0.stored.vote.merge(vote) }
+        node.applyLater((group.name, merge))
+    }
+
+    // MARK: - Snapshots
+
+    /// Returns true if a snapshot is due, and the group has changed since the last one.
+    func isSnapshotDue(at index: UInt64) -> Bool {
+        let (last, cost) = state.withLock { ($0.snapshot, $0.snapshotCost ?? 0) }
+        guard index > last.index else { return false }
+        let growth = node.bytesWritten.load(ordering: .relaxed) - last.bytes
+        return growth >= policy.logBytes && growth >= node.logBytes(perSnapshotOf: cost) || now() >= last.time
+    }
+
+    /// Plans the next snapshot of a history that was loaded, or that has just got one.
+    ///
+    /// - Parameter cost: The bytes that the next snapshot is expected to write; nil for the size of the last one.
+    func planSnapshot(countingLog: Bool, cost: Int? = nil) {
+        let history = reader.history
+        guard let last = history.snapshots.last else { return }
+        // Each start uses up a segment, however little it writes.
+        let segments = countingLog ? history.extents.count { $0.end > last.position.index } : 0
+        let bytes = node.bytesWritten.load(ordering: .relaxed) - segments * node.store.segmentBytes
+        let former = state.withLock { state in
+            state.snapshot = (last.position.index, bytes, policy.interval.deadline)
+            return exchange(&state.snapshotCost, with: cost ?? last.bytes)
+        }
+        node.replaceSnapshotCost(former, by: cost ?? last.bytes)
+    }
+
+    enum SnapshotCause: Comparable {
+        case due, requested, requestedWhole
+    }
+
+    /// Writes a snapshot beside the replica, and cuts the history behind it. `done` must not block.
+    func save(
+        _ captured: LoggedState, at position: LogPosition, because cause: SnapshotCause, in session: LogSession,
+        after verdict: VerdictID?, then done: @escaping NodeLog.Completion
+    ) {
+        node.runSnapshot { [self] in
+            guard !session.hasEnded else { return }
+            do {
+                // Taken first: once the signed head has passed the position, the chain must be computed again.
+                var former = signer.map { _ in reader }
+                let base = cause == .requestedWhole ? nil : intactBase(in: session, isRequested: cause == .requested)
+                let (file, next) = try captured.write(at: position, to: node.store, after: base)
+                let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
+                let add: @Sendable (inout GroupHistory) -> Void = { [policy] history in
+                    history.add(file.snapshot)
+                    history.add(notes)
+                    history.keep(policy.retention)
+                    if let verdict { history.stored.snapshotVerdict = verdict }
+                }
+                node.apply((group.name, add), in: session) { [self] failure in
+                    session.snapshotBase.withLock { $0 = next }
+                    // A delta that was begun before the damage was found repairs nothing.
+                    if next.layers.count == 1 { state.withLock { $0.firstTrusted = $0.firstTrusted ?? position.index } }
+                    if !isSuspect { planSnapshot(countingLog: false, cost: next.cost) }
+                    done(failure)
+                }
+            } catch let error as LockstepError where error.code == .encodingFailed {
+                node.logger.error(
+                    "a snapshot has failed, so the log grows",
+                    metadata: ["group": "\(group)", "reason": "\(error.message)"])
+                planSnapshot(countingLog: false)
+                done(error)
+            }
+        }
+    }
+
+    /// Returns the base for a delta, unless its files are damaged. All kept snapshots may depend on those files, and a delta would
+    /// let the log go that could still replace them.
+    private func intactBase(in session: LogSession, isRequested: Bool) -> SnapshotBase? {
+        guard !isSuspect, var base = session.snapshotBase.withLock({ $0 }) else { return nil }
+        do {
+            if isRequested || base.isCheckDue { try base.check(in: reader) }
+            return base
+        } catch {
+            noteDamage(error)
+            return nil
+        }
+    }
+
+    /// True from the discovery of damage until the next whole snapshot.
+    var isSuspect: Bool { state.withLock { $0.firstTrusted == nil } }
+
+    /// Returns the oldest snapshot of a history that has no known damage after it; nil if there is none.
+    package func firstTrustedSnapshot(of history: GroupHistory) -> Snapshot? {
+        state.withLock(\.firstTrusted).flatMap { index in history.snapshots.first { $0.position.index >= index } }
+    }
+
+    /// Notes damage in the history of a running replica, which then writes a new snapshot.
+    package func noteDamage(_ error: LogError) {
+        node.logger.warning(
+            "a log is damaged, and gets a new snapshot", metadata: ["group": "\(group)", "reason": "\(error)"])
+        state.withLock {
+            $0.firstTrusted = nil
+            $0.snapshot = (0, 0, 0)
+        }
+        session?.wake()
+    }
+}
+
+extension GroupHistory {
+    fileprivate mutating func shorten(to intact: GroupHistory) {
+        let metadata = metadata
+        self = intact
+        self.metadata = metadata
+    }
+}

@@ -1,0 +1,19 @@
+import Lockstep
+
+extension Mirroring {
+    /// Creates the setting for a mirror with the given fence.
+    public init(_ policy: MirrorPolicy) { self.init(policy: policy, module: NodeModule(PrimaryServer())) }
+
+    /// Returns the setting for a mirror that is fenced by `MirrorPolicy.witness(_:)`.
+    public static func witness(_ address: NodeAddress) -> Mirroring { Mirroring(.witness(address)) }
+
+    /// The setting for a mirror that is fenced by `MirrorPolicy.stopWithMirror`.
+    public static let stopWithMirror = Mirroring(.stopWithMirror)
+
+    /// The setting for a mirror with `MirrorPolicy.noFence`.
+    public static let noFence = Mirroring(.noFence)
+}
+
+private struct PrimaryServer: MirrorServer {
+    func serve(_ node: MirroredNode) throws -> any MirrorService { try PrimaryService(node) }
+}
