@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepShards
 import Testing
 
 @testable import LockstepStore
