@@ -1,6 +1,7 @@
 import LockstepTesting
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepCoordination
 

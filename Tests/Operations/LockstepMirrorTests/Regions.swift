@@ -77,7 +77,7 @@ final class Regions {
                 dataDirectory: path(directory))
             configuration.key = client.key
             configuration.fabric = .auto(.plaintext)
-            configuration.mirror = policy
+            configuration.mirror = Mirroring(policy)
             configuration.failureTimeout = .seconds(2)
             return configuration
         }

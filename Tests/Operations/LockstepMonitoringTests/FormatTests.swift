@@ -2,7 +2,10 @@ import Foundation
 import LockstepTesting
 import Testing
 
+@testable import LockstepBase
 @testable import Lockstep
+@testable import LockstepCluster
+@testable import LockstepEngine
 @testable import LockstepControl
 @testable import LockstepMonitoring
 

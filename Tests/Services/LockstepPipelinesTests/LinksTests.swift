@@ -1,3 +1,4 @@
+import LockstepNetwork
 import Logging
 import Testing
 

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepMonitoring
 import LockstepSettings
 import LockstepShards
 import Logging

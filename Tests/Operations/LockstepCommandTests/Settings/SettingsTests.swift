@@ -1,3 +1,4 @@
+import LockstepMonitoring
 import Foundation
 import Lockstep
 import LockstepProcesses

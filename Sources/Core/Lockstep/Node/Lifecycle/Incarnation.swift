@@ -179,7 +179,7 @@ final class Incarnation: Sendable {
             await wait { !channel.queue.isBeingWritten }
         }
         for call in channels.flatMap(\.queue.callsInFlight)
-            + (registry.calls.replies + channels.flatMap(\.detour.replies)).map(InFlight.reply)
+            + (registry.calls.replies + channels.flatMap(\.forwarding.replies)).map(InFlight.reply)
         {
             await wait { call.isAnswered }
         }

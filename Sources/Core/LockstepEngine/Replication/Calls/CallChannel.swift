@@ -8,7 +8,7 @@ package final class CallChannel: Sendable {
     /// Nil for raw groups.
     package let actorType: Any.Type?
     package let queue: SendQueue
-    package let detour: Detour
+    package let forwarding: ForwardingSession
     package let schema: ActorSchema
     private let methods: [UInt32: ActorSchema.Method]
     /// The methods by full name, without names that overloads share.
@@ -53,7 +53,7 @@ package final class CallChannel: Sendable {
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
             group, shard: shard, on: poller, ringSize: ringSize, options: options)
-        detour = Detour(
+        forwarding = ForwardingSession(
             queue, of: actorType.map { _ in schema.type }, options, keepsSession: isClientAware, in: registry)
     }
 
@@ -129,10 +129,10 @@ package final class CallChannel: Sendable {
             let deadline = deadline(within: timeout)
             let caller: SendQueue.Caller =
                 isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
-            if !detour.isInUse, !queue.throttle.isClosed {
+            if !forwarding.isInUse, !queue.throttle.isClosed {
                 do {
                     if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
-                } catch let error as LockstepError where takesDetour(after: error) {}
+                } catch let error as LockstepError where isForwarded(after: error) {}
             }
             return .unsent { [call = call.kept] in try await self.send(call, for: caller) }
         }
@@ -144,19 +144,19 @@ package final class CallChannel: Sendable {
     {
         try await queue.throttle.pass(by: caller.deadline, in: group)
         while true {
-            if detour.isInUse {
+            if forwarding.isInUse {
                 if let failure = queue.state.withLock({ $0.failure ?? $0.unavailableMethods.admission.leaving }) {
                     throw failure
                 }
-                if let reply = try await detour.send(call, by: caller.deadline) { return reply }
+                if let reply = try await forwarding.send(call, by: caller.deadline) { return reply }
             }
             do {
                 return try await queue.send(call, for: caller)
-            } catch let error as LockstepError where takesDetour(after: error) {}
+            } catch let error as LockstepError where isForwarded(after: error) {}
         }
     }
 
-    private func takesDetour(after error: LockstepError) -> Bool { error.code == .notReplica && detour.isInUse }
+    private func isForwarded(after error: LockstepError) -> Bool { error.code == .notReplica && forwarding.isInUse }
 
     /// Throws if an update of a durable group has arguments that this build cannot decode.
     func checkBeforeLogging(_ call: CallArguments) throws {
@@ -254,8 +254,8 @@ package final class CallChannel: Sendable {
                 let record = SessionRecord.withdraw(session, sequence: sequence)
                 let deadline = deadline(within: timeout)
                 let answer: ClientAnswer =
-                    detour.isInUse
-                    ? try await detour.order(record, by: deadline)
+                    forwarding.isInUse
+                    ? try await forwarding.order(record, by: deadline)
                     : try await queue.call(.ofSession(record, stamp: clock.nanoseconds), deadline: deadline)
                 return try WireReader.value(in: try answer.outcome.value)
             } catch {

@@ -4,7 +4,7 @@ import Synchronization
 /// Brings a message to a group in which this node need not have a replica: through this node's ring if the node sends in that group,
 /// and otherwise through a member that does.
 ///
-/// The message has calls of another group, or belongs to the session of a ``Detour``. An attempt may fail at any step, and may be
+/// The message has calls of another group, or belongs to a ``ForwardingSession``. An attempt may fail at any step, and may be
 /// repeated through any member, since the group recognizes a repeat.
 enum CallRelay {
     // MARK: - Sending
@@ -21,7 +21,7 @@ enum CallRelay {
             // If this node does not host the target, another member relays the message.
             let local = (try? registry.channel(to: target))?.queue
             let sendsHere =
-                failures == 0 && local?.sends == true && local?.isDetoured.load(ordering: .relaxed) == false
+                failures == 0 && local?.sends == true && local?.isForwarding.load(ordering: .relaxed) == false
                 && local?.refusal == nil
             let sender = sendsHere ? registry.view.me : try await sender(in: target, turn: failures, from: registry)
             return try await send(

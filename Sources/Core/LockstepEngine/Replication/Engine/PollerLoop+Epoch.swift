@@ -141,7 +141,7 @@ extension PollerLoop {
     /// Sends this node's calls of a group to its own replica, or to other members. Before a replica moves away, its calls are answered.
     private func chooseWay(of queue: SendQueue) {
         let way = catalogue.state.way(to: queue.group, in: view)
-        queue.setDetoured(way != .ownReplica)
+        queue.setForwarding(way != .ownReplica)
         guard case .leavingReplica(let move) = way,
             queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
         else { return }

@@ -26,7 +26,7 @@ package final class SendQueue: Sendable {
     package let changes: ChangeFeed
     package let throttle = Throttle()
     /// True while this node's calls should go to other members, because it has no replica with the state or is about to give it up.
-    let isDetoured = Atomic<Bool>(false)
+    let isForwarding = Atomic<Bool>(false)
     /// Stamps the updates of a durable group; nil for a group in memory.
     let clock: HybridClock?
     package let group: GroupID
@@ -346,7 +346,7 @@ package final class SendQueue: Sendable {
 
     /// Submits a query with its consistency, for a task that awaits the answer at once.
     func ask(_ query: OutgoingQuery) {
-        if isDetoured.load(ordering: .relaxed), divert(query) { return }
+        if isForwarding.load(ordering: .relaxed), divert(query) { return }
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
             let count = state.queries.count + state.unordered.count

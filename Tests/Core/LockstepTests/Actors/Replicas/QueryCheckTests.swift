@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 
 #if DEBUG
     @Replicated

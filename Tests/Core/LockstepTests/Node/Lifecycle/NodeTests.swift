@@ -4,6 +4,7 @@ import Logging
 import ServiceLifecycle
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 
 @Suite("Nodes")
@@ -57,7 +58,7 @@ struct NodeTests {
         try await withCluster(of: 1) { nodes in
             let group = ServiceGroup(
                 configuration: ServiceGroupConfiguration(
-                    services: [.init(service: nodes[0])], logger: Logger(label: "test")
+                    services: [.init(service: NodeService(nodes[0]))], logger: Logger(label: "test")
                 )
             )
             let running = Task { try await group.run() }

@@ -1,6 +1,7 @@
 import Glibc
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
 

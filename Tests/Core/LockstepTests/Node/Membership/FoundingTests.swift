@@ -7,6 +7,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
 @testable import LockstepNetwork

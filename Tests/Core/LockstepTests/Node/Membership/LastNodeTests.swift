@@ -1,6 +1,7 @@
 import LockstepTesting
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 
 @Suite("The last node of a host", .timeLimit(.minutes(1)))

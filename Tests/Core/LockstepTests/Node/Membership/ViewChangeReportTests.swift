@@ -2,6 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepCluster
 
 @Suite("View change reports", .timeLimit(.minutes(2)))
 struct ViewChangeReportTests {

@@ -2,6 +2,7 @@ import CLockstep
 import LockstepTesting
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
 

@@ -2,6 +2,7 @@ import LockstepTesting
 import Synchronization
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 
 @Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))

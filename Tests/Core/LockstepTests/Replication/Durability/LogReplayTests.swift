@@ -2,6 +2,7 @@ import Distributed
 import Foundation
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 
 /// Has one update that differs on each replica.

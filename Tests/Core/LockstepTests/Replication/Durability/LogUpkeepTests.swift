@@ -4,6 +4,7 @@ import LockstepTesting
 import Synchronization
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
 

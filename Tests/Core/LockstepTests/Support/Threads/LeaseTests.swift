@@ -1,5 +1,6 @@
 import Testing
 
+@testable import LockstepEngine
 @testable import Lockstep
 
 @Suite("Leases")

@@ -36,7 +36,7 @@ distributed actor NumberList: ClientAware {
 }
 
 @Suite("Calls of a member without a replica", .timeLimit(.minutes(1)))
-struct DetourTests {
+struct ForwardingSessionTests {
     /// Runs a test on four nodes, of which the last two have no replica.
     private func withSpares(_ body: ([Node], [NumberList.Handle]) async throws -> Void) async throws {
         try await withCluster(of: 4) { nodes in
@@ -100,12 +100,12 @@ struct DetourTests {
             // A batch travels alone, so the second call waits for it.
             let slow = Task { [handles] in try await handles[2].batch { try $0.add(1) } }
             defer { slow.cancel() }
-            while try handles[2].group.channel.detour.replies.isEmpty { await Task.yield() }
+            while try handles[2].group.channel.forwarding.replies.isEmpty { await Task.yield() }
             let error = await #expect(throws: LockstepError.self) {
                 try await handles[2].within(.milliseconds(20)).add(2)
             }
             #expect(error?.code == .notExecuted)
-            #expect(try handles[2].group.channel.detour.replies.contains { !$0.isAnswered })
+            #expect(try handles[2].group.channel.forwarding.replies.contains { !$0.isAnswered })
         }
     }
 
@@ -124,7 +124,8 @@ struct DetourTests {
             let list = try await client.group(NumberList.self, "list")
             #expect(try await list.add(2) == 2)
             await client.close()
-            #expect(try list.group.way.client.session.replicas == [nodes[3].membership.view.me.incarnation])
+            let channel = try #require(try list.group.way.client as? ClientChannel)
+            #expect(channel.session.replicas == [nodes[3].membership.view.me.incarnation])
         }
     }
 }

@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// The node calls as a client does, in a session, so an update runs once although its member may die. One message is on its way at a
 /// time, which keeps the order of the calls. The calls that wait meanwhile leave together, as a batch.
-package final class Detour: Sendable {
+package final class ForwardingSession: Sendable {
     /// The bytes of waiting calls from which further callers wait too.
     private static let waitingBytesMax = 1 << 18
     private static let sessionTimeout = Duration.seconds(30)
@@ -55,9 +55,9 @@ package final class Detour: Sendable {
         queue.state.withLock { $0.askElsewhere = { [weak self] in self?.ask($0) } }
     }
 
-    /// True if updates must take the detour, or wait for those that have taken it.
+    /// True if updates must be forwarded, or wait for those that were forwarded.
     @inline(__always)
-    var isInUse: Bool { queue.isDetoured.load(ordering: .relaxed) || isSending.load(ordering: .relaxed) }
+    var isInUse: Bool { queue.isForwarding.load(ordering: .relaxed) || isSending.load(ordering: .relaxed) }
 
     /// The replies of the updates that have no outcome yet.
     package var replies: [PendingReply] { state.withLock { ($0.sent + $0.waiting).map(\.reply) } }
@@ -67,9 +67,9 @@ package final class Detour: Sendable {
     /// Takes an update, and returns its reply. Returns nil if the update should go to this node's own replica.
     nonisolated(nonsending) func send(_ message: CallArguments, by deadline: Int64) async throws -> PendingReply? {
         while true {
-            let isDetoured = queue.isDetoured.load(ordering: .relaxed)
+            let isForwarding = queue.isForwarding.load(ordering: .relaxed)
             let (reply, round) = state.withLock { state -> (PendingReply?, PendingReply?) in
-                guard isDetoured, state.waitingBytes < Self.waitingBytesMax else { return (nil, state.round) }
+                guard isForwarding, state.waitingBytes < Self.waitingBytesMax else { return (nil, state.round) }
                 return (add(message, by: deadline, &state), nil)
             }
             guard let round else { return reply }

@@ -3,11 +3,11 @@ import Synchronization
 // The calls of a node that has no replica, or is about to give its replica up.
 extension SendQueue {
     /// Sets whether this node's calls go to other members, if the group allows that.
-    func setDetoured(_ isWanted: Bool) {
-        guard isDetoured.load(ordering: .relaxed) != isWanted, state.withLock({ $0.askElsewhere != nil }) else {
+    func setForwarding(_ isWanted: Bool) {
+        guard isForwarding.load(ordering: .relaxed) != isWanted, state.withLock({ $0.askElsewhere != nil }) else {
             return
         }
-        isDetoured.store(isWanted, ordering: .relaxed)
+        isForwarding.store(isWanted, ordering: .relaxed)
     }
 
     /// Hands a query to another member. Returns false if only this node's replica could answer it.
