@@ -389,7 +389,9 @@ let package = Package(
             "Services/LockstepStreamsTests",
             ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"]),
         .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
-        .tests("Services/LockstepPipelinesTests", ["Lockstep", "LockstepPipelines", "LockstepTesting", .logging]),
+        .tests(
+            "Services/LockstepPipelinesTests",
+            ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting", .logging]),
         .tests(
             "Operations/LockstepMirrorTests",
             [
@@ -398,14 +400,17 @@ let package = Package(
             ]),
         .tests(
             "Operations/LockstepMonitoringTests",
-            ["Lockstep", "LockstepControl", "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix]),
+            [
+                "Lockstep", "LockstepBase", "LockstepCluster", "LockstepControl", "LockstepEngine",
+                "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix,
+            ]),
         .tests(
             "Operations/LockstepCommandTests",
             [
                 "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepControl",
-                "LockstepDemo", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepProcesses",
-                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTestSupport", "LockstepTesting",
-                .configuration,
+                "LockstepDemo", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
+                "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTestSupport",
+                "LockstepTesting", .configuration,
             ]),
         .tests(
             "Lab/LockstepLabTests",
@@ -415,3 +420,8 @@ let package = Package(
             ]),
     ]
 )
+
+// `scripts/test --filter` names the test targets that it needs, because the package manager links all of them into one program.
+if let wanted = Context.environment["LOCKSTEP_TEST_TARGETS"]?.split(separator: ","), !wanted.isEmpty {
+    package.targets.removeAll { $0.isTest && !wanted.contains(Substring($0.name)) }
+}

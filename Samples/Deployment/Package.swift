@@ -15,7 +15,6 @@ let package = Package(
             name: "Tickets",
             dependencies: [
                 .product(name: "Lockstep", package: "lockstep"),
-                .product(name: "LockstepMonitoring", package: "lockstep"),
                 .product(name: "LockstepSettings", package: "lockstep"),
                 .product(name: "Logging", package: "swift-log"),
             ])

@@ -1,9 +1,9 @@
 import LockstepTesting
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepCoordination
+@testable import LockstepEngine
 
 @Suite("Coordination options", .timeLimit(.minutes(1)))
 struct OptionsTests {

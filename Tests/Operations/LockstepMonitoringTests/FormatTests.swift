@@ -2,11 +2,11 @@ import Foundation
 import LockstepTesting
 import Testing
 
-@testable import LockstepBase
 @testable import Lockstep
+@testable import LockstepBase
 @testable import LockstepCluster
-@testable import LockstepEngine
 @testable import LockstepControl
+@testable import LockstepEngine
 @testable import LockstepMonitoring
 
 @Replicated

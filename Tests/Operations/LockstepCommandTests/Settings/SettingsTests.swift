@@ -1,6 +1,6 @@
-import LockstepMonitoring
 import Foundation
 import Lockstep
+import LockstepMonitoring
 import LockstepProcesses
 import LockstepSettings
 import Testing

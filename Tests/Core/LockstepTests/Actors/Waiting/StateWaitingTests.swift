@@ -1,9 +1,9 @@
 import LockstepTesting
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Waits for a state", .timeLimit(.minutes(2)))
 struct StateWaitingTests {

@@ -4,8 +4,8 @@ import Logging
 import ServiceLifecycle
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("Nodes")
 struct NodeTests {

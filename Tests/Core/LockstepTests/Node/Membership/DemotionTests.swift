@@ -1,9 +1,9 @@
 import Glibc
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("Slow members", .timeLimit(.minutes(1)))
 struct DemotionTests {

@@ -7,9 +7,9 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepEngine
 @testable import LockstepNetwork
 
 /// Hosts that know each other by TCP alone, so that the kernel does not report their deaths.

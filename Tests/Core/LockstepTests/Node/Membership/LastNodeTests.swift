@@ -1,8 +1,8 @@
 import LockstepTesting
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("The last node of a host", .timeLimit(.minutes(1)))
 struct LastNodeTests {

@@ -2,9 +2,9 @@ import CLockstep
 import LockstepTesting
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepEngine
 
 private let day: Int64 = 86_400_000_000_000
 

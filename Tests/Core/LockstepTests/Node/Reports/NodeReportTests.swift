@@ -1,5 +1,5 @@
-import LockstepMonitoring
 import Foundation
+import LockstepMonitoring
 import LockstepTesting
 import Testing
 

@@ -2,8 +2,8 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))
 struct DedicatedThreadGroupTests {

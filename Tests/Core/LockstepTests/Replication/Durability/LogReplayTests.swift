@@ -2,8 +2,8 @@ import Distributed
 import Foundation
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
+@testable import LockstepEngine
 
 /// Has one update that differs on each replica.
 @Replicated

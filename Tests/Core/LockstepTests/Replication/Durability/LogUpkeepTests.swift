@@ -4,9 +4,9 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepEngine
 
 @Suite("The upkeep of a data directory", .timeLimit(.minutes(2)))
 struct LogUpkeepTests {

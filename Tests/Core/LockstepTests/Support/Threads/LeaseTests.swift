@@ -1,7 +1,7 @@
 import Testing
 
-@testable import LockstepEngine
 @testable import Lockstep
+@testable import LockstepEngine
 
 @Suite("Leases")
 struct LeaseTests {
