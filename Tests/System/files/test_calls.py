@@ -12,7 +12,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import LOCKSTEP
+
+from harness.programs import LOCKSTEP
+
+pytestmark = pytest.mark.quick
 
 
 def race(function, arguments):
@@ -144,10 +147,11 @@ def test_only_a_file_with_the_permission_can_be_executed(folders):
     assert subprocess.call(folders[1] / "program") == 3
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="Only root can act as another user.")
+@pytest.mark.root
 def test_another_user_needs_the_permission(cluster):
     cluster = cluster()
-    private, shared = cluster.mount(), cluster.mount("--allow-other")
+    private = cluster.mount()
+    shared = cluster.mount("--allow-other")
     os.chmod(cluster.store.folder, 0o755)
     (private / "a").touch()
     for mount, mode, may_read in [(private, 0o644, False), (shared, 0o644, True), (shared, 0o600, False)]:
@@ -155,7 +159,7 @@ def test_another_user_needs_the_permission(cluster):
         assert (subprocess.call(["cat", mount / "a"], user=65534, group=65534, extra_groups=[]) == 0) == may_read
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="Only root can act as another user.")
+@pytest.mark.root
 def test_a_change_by_another_user_clears_the_set_user_id_bit(cluster):
     cluster = cluster()
     program = cluster.mount("--allow-other") / "program"

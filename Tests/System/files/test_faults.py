@@ -11,9 +11,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import ROOT
 
-ROUNDS = int(os.environ.get("MOUNT_ROUNDS", "1"))
+from harness.programs import ROOT
+
+pytestmark = pytest.mark.quick
 
 
 def error_of(function, *arguments):
@@ -22,14 +23,17 @@ def error_of(function, *arguments):
     return failure.value.errno
 
 
-def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster):
+def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster, option):
     """Each mount writes rising numbers to a file of its own, which two readers on each mount read. The sample runs beside them."""
     cluster = cluster("--files-history=64MiB")
-    mounts, is_over = [cluster.mount(), cluster.mount()], threading.Event()
+    mounts = [cluster.mount(), cluster.mount()]
+    is_over = threading.Event()
     sample = [sys.executable, ROOT / "Samples/Checkpoints/checkpoints.py", "--bytes=1500000"]
-    saver, loader = cluster.start(*sample, "save", mounts[0]), cluster.start(*sample, "load", mounts[1])
+    saver = cluster.start([*sample, "save", mounts[0]])
+    loader = cluster.start([*sample, "load", mounts[1]])
     # For each file, numbers that a finished call has written or read, and the number of the last write that has begun.
-    known, begun = [[0], [0]], [0, 0]
+    known = [[0], [0]]
+    begun = [0, 0]
 
     def write(own):
         with open(mounts[own] / str(own), "r+b", buffering=0) as file:
@@ -54,7 +58,7 @@ def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster):
         work = [pool.submit(write, own) for own in range(2)]
         work += [pool.submit(read, mount, own) for mount, own in itertools.product(mounts * 2, range(2))]
         try:
-            for victims in [[0], [1], [0, 1, 2], [2]] * ROUNDS:
+            for victims in [[0], [1], [0, 1, 2], [2]] * option("rounds", 1):
                 cluster.store.kill(*victims)
                 cluster.store.start_all()
                 goal = [number + 5 for number in begun]
@@ -68,12 +72,14 @@ def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster):
     assert (saver.poll(), loader.poll()) == (None, None)
 
 
-def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once(cluster):
+def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once(cluster, option):
     cluster = cluster()
-    reader, writer = cluster.mount(), cluster.mount()
+    reader = cluster.mount()
+    writer = cluster.mount()
     (writer / "0").touch()
-    for number in range(3 * ROUNDS):
-        old, new = str(number), str(number + 1)
+    for number in range(3 * option("rounds", 1)):
+        old = str(number)
+        new = str(number + 1)
         # The reader gets its leases after a second without changes.
         end = time.monotonic() + 1.7
         while time.monotonic() < end:
@@ -92,25 +98,23 @@ def test_at_the_memory_limit_a_write_gives_enospc_and_files_can_be_deleted(clust
 
 def test_closed_files_survive_the_death_of_all_nodes_and_of_the_mount(cluster):
     cluster = cluster()
-    mount, content = cluster.mount(), os.urandom(3 << 20)
+    mount = cluster.mount()
+    content = os.urandom(3 << 20)
     (mount / "a").write_bytes(content)
     cluster.store.kill(0, 1, 2)
-    cluster.processes[mount].kill()
-    cluster.processes[mount].wait()
+    cluster.processes[mount].end()
     cluster.store.start_all()
     assert (cluster.mount(at=mount) / "a").read_bytes() == content
 
 
 def test_a_mount_that_has_lost_its_session_loses_its_locks_and_open_files_and_goes_on(cluster):
     cluster = cluster()
-    lost, other = cluster.mount("--session-timeout=2s"), cluster.mount()
+    lost = cluster.mount("--session-timeout=2s")
+    other = cluster.mount()
     with open(lost / "a", "wb", buffering=0) as holder, open(other / "a", "rb") as waiter:
         fcntl.flock(holder, fcntl.LOCK_EX)
-        cluster.processes[lost].send_signal(signal.SIGSTOP)
-        try:
+        with cluster.processes[lost].stopped():
             fcntl.flock(waiter, fcntl.LOCK_EX)
-        finally:
-            cluster.processes[lost].send_signal(signal.SIGCONT)
         assert error_of(holder.write, b"late") == errno.ESTALE
         (lost / "b").write_bytes(b"new")
         assert (waiter.read(), (other / "b").read_bytes()) == (b"", b"new")
@@ -123,7 +127,8 @@ def test_without_a_quorum_a_process_can_be_killed_and_a_request_for_a_lock_outla
     impatient = cluster.mount()
     with open(impatient / "a", "w") as file, ThreadPoolExecutor() as pool:
         cluster.store.kill(0, 1, 2)
-        locking, reader = pool.submit(fcntl.flock, file, fcntl.LOCK_EX), cluster.start("cat", patient / "a")
+        locking = pool.submit(fcntl.flock, file, fcntl.LOCK_EX)
+        reader = cluster.start(["cat", patient / "a"])
         time.sleep(3)
         try:
             reader.terminate()
@@ -152,8 +157,7 @@ def test_a_mount_of_the_past_shows_the_whole_tree_of_that_time_and_is_read_only(
     (mount / "folder").rename(mount / "moved")
     past = cluster.mount(f"--at=@{then}")
     past.stat()
-    cluster.processes[past].kill()
-    cluster.processes[past].wait()
+    cluster.processes[past].end()
     cluster.mount(f"--at=@{then}", at=past)
     assert (os.listdir(past), (past / "folder/a").read_text()) == (["folder"], "old")
     assert error_of((past / "b").touch) == errno.EROFS

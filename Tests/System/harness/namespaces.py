@@ -4,6 +4,7 @@ A program that makes hosts first isolates itself in namespaces of its own for th
 then removes every process, mount and link when the program ends. A test has the marker `isolated` for that, and a script calls `isolate`.
 """
 
+import json
 import os
 import signal
 import subprocess
@@ -99,6 +100,11 @@ class Host:
 
     def remove(self):
         run(f"ip netns delete {self.name}")
+
+    @property
+    def received_bytes(self):
+        [link] = json.loads(run(f"ip -n {self.name} -json -statistics link show eth0"))
+        return link["stats64"]["rx"]["bytes"]
 
     def command(self, *words, has_own_mounts=False):
         """Returns a command that runs the words on this host."""

@@ -16,7 +16,7 @@ def run(line, *words, settings=None, timeout=60, **options):
     start = line.split() if isinstance(line, str) else [line]
     command = [str(word) for word in [*start, *words]]
     options.setdefault("env", os.environ | (settings or {}))
-    result = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, **options)
+    result = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=timeout, check=False, **options)
     assert result.returncode == 0, f"`{' '.join(command)}` has failed with {result.returncode}: {result.stdout}{result.stderr}"
     return result.stdout
 

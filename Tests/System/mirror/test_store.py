@@ -1,4 +1,4 @@
-"""A store and its mirror, as processes on loopback. STORE_COMMAND names the command `lockstep`, and MIRROR_KEYS sets the size."""
+"""A store and its mirror, as processes on loopback."""
 
 import contextlib
 import ctypes
@@ -13,26 +13,26 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
 
 import pytest
 
-sys.path.append(str(Path(__file__).parents[2] / "scripts/checks/store.d"))
+from harness import waiting
+from harness.ports import free_ports
+from harness.processes import Process
+from harness.programs import LOCKSTEP
+from harness.store import Store
 
-import harness
-from harness import LOCKSTEP, Store, free_ports
-
-KEYS = int(os.environ.get("MIRROR_KEYS", "1000000"))
 MIB = 1 << 20
 # The seconds after which a step counts as stuck.
-PATIENCE = 300
+TIMEOUT_SECONDS = 300
 # Constants of Linux that Python lacks.
-SYS_PIDFD_GETFD, SO_MAX_PACING_RATE = 438, 47
+SYS_PIDFD_GETFD = 438
+SO_MAX_PACING_RATE = 47
 
-until = functools.partial(harness.until, seconds=PATIENCE, interval=0.1)
+until = functools.partial(waiting.until, seconds=TIMEOUT_SECONDS, interval=0.1)
 
 
 def tcp_sockets(process):
@@ -58,7 +58,8 @@ class Region(Store):
     def __init__(self, *options, fence="no-fence"):
         super().__init__(*options)
         ports = free_ports(7)
-        self.ports, self.member_ports = ports[:3], ports[3:6]
+        self.ports = ports[:3]
+        self.member_ports = ports[3:6]
         *self.seeds, self.witness = (f"127.0.0.1:{port}" for port in ports[3:])
         self.fence = f"witness:{self.witness}" if fence == "witness" else fence
         self.common = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_SEEDS": ",".join(self.seeds), "LOCKSTEP_SECURITY": "plaintext"}
@@ -75,21 +76,19 @@ class Region(Store):
             self.start_mirror()
         super().start_all()
 
-    def path(self, name):
-        return Path(self.folder, str(name))
-
     def log(self, name):
         return self.path(f"{name}.log").read_text()
 
     def spawn(self, name, *arguments):
         """Starts `lockstep` as `processes[name]`, whose output is `log(name)`."""
-        with self.path(f"{name}.log").open("w") as log:
-            self.processes[name] = subprocess.Popen([LOCKSTEP, *arguments], env=os.environ | self.common, stdout=log, stderr=log)
+        log = self.path(f"{name}.log")
+        log.unlink(missing_ok=True)
+        self.processes[name] = Process([LOCKSTEP, *arguments], self.common, log)
         return self.processes[name]
 
     def run(self, *arguments):
         """Returns the output of a command that must succeed."""
-        assert self.spawn("command", *arguments).wait(PATIENCE) == 0, self.log("command")
+        assert self.spawn("command", *arguments).wait(TIMEOUT_SECONDS) == 0, self.log("command")
         return self.log("command")
 
     def status(self, node=0):
@@ -164,7 +163,8 @@ class Data:
     """Writes keys of all types, and remembers the reply that each read of them must have."""
 
     def __init__(self):
-        self.replies, self.random = {}, random.Random(1)
+        self.replies = {}
+        self.random = random.Random(1)
 
     def write_strings(self, client, count, step=1):
         """Writes batches of 500 keys. The keys of a batch share a hash tag, because commands across shards are slow."""
@@ -208,7 +208,8 @@ class Transfers(threading.Thread):
 
     def __init__(self, client):
         super().__init__(daemon=True)
-        self.client, self.answered = client, 0
+        self.client = client
+        self.answered = 0
         assert client("MSET", *(word for key in self.KEYS for word in (key, 0))) == "OK"
         self.start()
 
@@ -237,10 +238,12 @@ class Transfers(threading.Thread):
         assert balances == list(expected.values())
 
 
-def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes():
+def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes(option):
+    keys = option("keys", 1_000_000)
     with Region("--shards=4", fence="witness") as region:
-        client, data = region.connect(0), Data()
-        data.write_strings(client, KEYS)
+        client = region.connect(0)
+        data = Data()
+        data.write_strings(client, keys)
         data.write_containers(client, "early")
         for size in (3, 17, 40):
             data.write_value(client, f"early-{size}", size * MIB)
@@ -251,7 +254,7 @@ def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes():
         region.start_mirror()
         region.wait_for_snapshot(2 * MIB)
         region.kill("mirror")
-        assert region.spawn("promotion", *region.promotion("--accept-loss")).wait(PATIENCE) != 0
+        assert region.spawn("promotion", *region.promotion("--accept-loss")).wait(TIMEOUT_SECONDS) != 0
         assert "no state to promote" in region.log("promotion")
         region.limit_link(-1)
         region.start_mirror()
@@ -259,16 +262,16 @@ def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes():
 
         for count in (5, 4):
             resize = region.spawn("resize", "shards", "resize", "store", f"--to={count}")
-            data.write_strings(client, KEYS, step=7 + count)
+            data.write_strings(client, keys, step=7 + count)
             data.delete_strings(client, step=100)
             data.write_containers(client, f"late-{count}")
             data.write_value(client, f"late-{count}", 20 * MIB)
-            assert resize.wait(PATIENCE) == 0
+            assert resize.wait(TIMEOUT_SECONDS) == 0
         region.wait_for_mirror()
         assert transfers.is_alive()
         region.run(*region.promotion())
         for name in (0, 1, 2, "mirror"):
-            region.processes[name].wait(PATIENCE)
+            region.processes[name].wait(TIMEOUT_SECONDS)
 
         region.take_over()
         region.run("shards", "verify", "store")
@@ -286,7 +289,8 @@ def test_a_forced_promotion_during_a_resize_has_every_key_and_no_half_of_a_trans
         mirrored = until(lambda: transfers.answered)
         region.wait_for_mirror()
 
-        first, entries = region.group("store")["storage"]["version"], region.group("store/0")["entries"]
+        first = region.group("store")["storage"]["version"]
+        entries = region.group("store/0")["entries"]
         resize = region.spawn("resize", "shards", "resize", "store", f"--to={after}")
         until(lambda: abs(region.group("store/0")["entries"] - entries) > entries // 10)
         region.kill("mirror")
@@ -296,7 +300,7 @@ def test_a_forced_promotion_during_a_resize_has_every_key_and_no_half_of_a_trans
         # The group "store" has the map of the shards, so its version shows that the resize has begun before the cut.
         assert first < int(re.search(r'"store": up to version (\d+)', report)[1])
         for node in range(3):
-            region.processes[node].wait(PATIENCE)
+            region.processes[node].wait(TIMEOUT_SECONDS)
 
         region.take_over()
         region.run("shards", "resize", "store", f"--to={after}")
@@ -322,7 +326,7 @@ def test_a_planned_promotion_loses_no_update_of_a_node_that_rejoins_meanwhile():
             is_answered = region.connect(2)("SET", "a", "late") == "OK"
         promotion.send_signal(signal.SIGCONT)
         # The promotion must either take that update, or fail.
-        if promotion.wait(PATIENCE) != 0:
+        if promotion.wait(TIMEOUT_SECONDS) != 0:
             region.run(*region.promotion())
         region.take_over()
         assert region.connect(1)("GET", "a") in ([b"late"] if is_answered else [b"early", b"late"])
@@ -339,7 +343,7 @@ def test_a_second_mirror_cannot_take_a_new_node_from_the_first_mirror():
         region.start_all()
 
         def has_reached_new_node():
-            assert region.start_mirror("second").wait(PATIENCE) != 0
+            assert region.start_mirror("second").wait(TIMEOUT_SECONDS) != 0
             assert "A cluster has one mirror" in region.log("second")
             return region.log(2).count("the mirror has connected") > connections
 
@@ -371,7 +375,7 @@ def test_a_planned_promotion_has_the_added_shards_of_nodes_that_have_restarted_w
 def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_node_hosts(has_deleted_namesake):
     def produce():
         port = until(lambda: re.search(r"Kafka clients at (\S+)", region.log(0)))[1]
-        subprocess.run(["kcat", "-b", port, "-t", "topic", "-P"], input=b"record", check=True, timeout=PATIENCE)
+        subprocess.run(["kcat", "-b", port, "-t", "topic", "-P"], input=b"record", check=True, timeout=TIMEOUT_SECONDS)
 
     def restart(*options):
         region.kill(0, 1, 2)
@@ -395,7 +399,7 @@ def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_n
         restart()
         if not has_deleted_namesake:
             run_mirror()
-        assert region.spawn("promotion", *region.promotion()).wait(PATIENCE) != 0
+        assert region.spawn("promotion", *region.promotion()).wait(TIMEOUT_SECONDS) != 0
         assert 'it lacks updates of "streams"' in region.log("promotion")
         assert region.connect(0)("SET", "a", 1) == "OK"
 
@@ -435,7 +439,8 @@ def test_the_nodes_keep_their_leases_and_know_the_lag_while_updates_fill_a_slow_
 
 def test_a_snapshot_resumes_after_the_link_has_broken():
     with Region() as region:
-        client, data = region.connect(0), Data()
+        client = region.connect(0)
+        data = Data()
         for key in range(96):
             data.write_value(client, key, MIB // 4)
         region.save()
@@ -444,10 +449,9 @@ def test_a_snapshot_resumes_after_the_link_has_broken():
         name = region.wait_for_snapshot(4 * MIB)
         # Each member in turn is the last to answer.
         for node, size in enumerate((10, 16, 24)):
-            region.processes[node].send_signal(signal.SIGSTOP)
-            region.break_link()
-            time.sleep(0.6)
-            region.processes[node].send_signal(signal.SIGCONT)
+            with region.processes[node].stopped():
+                region.break_link()
+                time.sleep(0.6)
             assert region.wait_for_snapshot(size * MIB) == name
         region.wait_for_mirror()
         region.run(*region.promotion())
@@ -470,7 +474,7 @@ def test_a_mirror_frees_its_log_while_a_shard_without_replicas_holds_the_cut_bac
         for key, client in enumerate(clients):
             client.send(["EXISTS", key])
         sockets = [client.socket for client in clients]
-        key = sockets.index(select.select(sockets, [], [], PATIENCE)[0][0])
+        key = sockets.index(select.select(sockets, [], [], TIMEOUT_SECONDS)[0][0])
         assert clients[key].read() == 1
         for _ in range(400):
             assert clients[key]("SET", key, os.urandom(MIB)) == "OK"
@@ -517,7 +521,7 @@ def test_a_backup_from_before_a_promotion_serves_only_with_the_number_of_promoti
         region.path("0.log").unlink()
         for node in range(3):
             region.start(node)
-        assert region.processes[0].wait(PATIENCE) != 0
+        assert region.processes[0].wait(TIMEOUT_SECONDS) != 0
         assert "promotions=1" in region.log(0)
 
         region.run(*restore, "--promotions=1")

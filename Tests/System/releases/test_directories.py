@@ -1,23 +1,26 @@
-"""Starts this build on the data directories that released versions have written. STORE_COMMAND names the command `lockstep`.
+"""Starts this build on the data directories that released versions have written.
 
-To keep the directories of a new version, run this file with that version's command and Python package. Never write the archive of a
-released version again.
+To keep the directories of a new version, run this file with that version's command and Python package:
+
+    LOCKSTEP_TEST_BINARIES=$(scripts/build --release lockstep LockstepLibrary) PYTHONPATH=python:Tests/System \\
+        .build-tools/python-tests/bin/python Tests/System/releases/test_directories.py
+
+Never write the archive of a released version again.
 """
 
 import contextlib
-import subprocess
-import sys
+import signal
 import tarfile
 from pathlib import Path
 
 import pytest
 
+from harness.processes import end_together, run, run_lockstep
+from harness.store import NODES, KafkaStore, start_mount
+
+pytestmark = pytest.mark.quick
+
 HERE = Path(__file__).parent
-sys.path.append(str(HERE.parents[1] / "scripts/checks/streams.d"))
-
-from brokers import Brokers  # noqa: E402
-from harness import LOCKSTEP  # noqa: E402
-
 # The same data is written twice: before the snapshots, and into the log after them.
 PARTS = ["snapshot", "log"]
 CONTENT = bytes(range(256)) * 200
@@ -35,30 +38,31 @@ VALUES = {
 
 
 def new_store():
-    store = Brokers("--shards=2", "--files-history=4MiB")
+    store = KafkaStore("--shards=2", "--files-history=4MiB")
     store.cluster = "release"
     return store
 
 
 def kcat(store, *options, records=""):
-    return subprocess.check_output(["kcat", "-b", store.addresses[0], "-t", "topic", *options], input=records, text=True, timeout=90)
+    return run(f"kcat -b {store.brokers[0]} -t topic", *options, input=records, timeout=90)
 
 
 @contextlib.contextmanager
 def mounted(store):
-    (directory := Path(store.folder, "mount")).mkdir(exist_ok=True)
-    with subprocess.Popen([LOCKSTEP, "mount", directory, "--cluster", store.cluster], stdout=subprocess.PIPE, text=True) as mount:
+    directory = store.path("mount")
+    directory.mkdir(exist_ok=True)
+    with start_mount(store, directory) as mount:
         try:
-            assert "shows the files" in mount.stdout.readline(), "The mount has failed."
             yield directory
         finally:
-            mount.terminate()
+            # Unlike a kill, this signal also unmounts the directory.
+            end_together([mount], by=signal.SIGTERM)
 
 
 @pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
 def store(request):
     store = new_store()
-    subprocess.run(["tar", "--extract", "--file", request.param, "--directory", store.folder], check=True)
+    run("tar --extract --file", request.param, "--directory", store.folder)
     with store:
         yield store
 
@@ -67,7 +71,7 @@ def test_there_is_a_directory_of_a_release():
     assert ARCHIVES
 
 
-@pytest.mark.parametrize("node", range(3))
+@pytest.mark.parametrize("node", NODES)
 @pytest.mark.parametrize("part", PARTS)
 def test_keys_of_every_type_are_there(store, node, part):
     with contextlib.closing(store.connect(node)) as call:
@@ -105,12 +109,12 @@ def take_snapshots(store):
         for _ in range(80):
             call("SET", "filler", bytes(1 << 20))
         call("DEL", "filler")
-    for node in range(3):
+    for node in NODES:
         with contextlib.closing(store.connect(node)) as call:
             call("SAVE")
-    store.kill(0, 1, 2)
-    for node in "012":
-        subprocess.run([LOCKSTEP, "log", "prune", f"{store.folder}/{node}", "--keep=1"], check=True)
+    store.kill(*NODES)
+    for node in NODES:
+        run_lockstep(f"log prune {store.path(node)} --keep=1")
     store.start_all()
 
 
@@ -119,11 +123,11 @@ def record():
         write(store, "snapshot")
         take_snapshots(store)
         write(store, "log")
-        store.kill(0, 1, 2)
-        version = subprocess.check_output([LOCKSTEP, "--version"], text=True).strip()
+        store.kill(*NODES)
+        version = run_lockstep("--version").strip()
         with tarfile.open(HERE / f"{version}.tar.xz", "x:xz") as archive:
-            for node in "012":
-                archive.add(f"{store.folder}/{node}", node)
+            for node in NODES:
+                archive.add(store.path(node), str(node))
 
 
 if __name__ == "__main__":

@@ -3,28 +3,29 @@
 import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from harness.programs import ROOT
+
+pytestmark = pytest.mark.quick
 
 
 @pytest.fixture
 def scripts(tmp_path):
     folder = shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
-    for name in ["setup", "build-tests"]:
+    for name in ["setup", "build"]:
         (folder / name).write_text("#!/bin/sh\n")
     return folder
 
 
-def check(scripts, name):
+def check(scripts, *arguments):
     """Runs a check on a machine that has only the basic tools."""
     tools = scripts.with_name("bin")
     tools.mkdir()
     for tool in ["bash", "cut", "dirname", "grep", "head", "mkdir", "mktemp", "rm", "tail"]:
         (tools / tool).symlink_to(shutil.which(tool))
-    return subprocess.run([scripts / "check", name], env={"PATH": str(tools)}, capture_output=True, text=True)
+    return subprocess.run([scripts / "check", *arguments], env={"PATH": str(tools)}, capture_output=True, text=True)
 
 
 @pytest.mark.parametrize("name", ["store", "python", "retrieval"])
@@ -47,7 +48,14 @@ def test_only_the_exit_code_zero_passes(scripts, code):
 
 def test_every_check_is_in_the_list(scripts):
     listed = check(scripts, "unknown").stderr.partition("The names are:")[2].split()
-    assert sorted(listed) == sorted(path.name for path in (scripts / "checks").iterdir() if path.is_file())
+    shell_checks = [path.name for path in (scripts / "checks").iterdir() if path.is_file()]
+    system_checks = re.findall(r"^    ([a-z-]+)\)$", (scripts / "lib/system-check").read_text(), re.M)
+    assert sorted(listed) == sorted(shell_checks + system_checks)
+
+
+def test_a_check_gets_its_options(scripts):
+    (scripts / "checks/links").write_text('#!/bin/sh\necho "$# $*"\n')
+    assert check(scripts, "links", "--seconds", "two words").stdout == "2 --seconds two words\n"
 
 
 def test_the_workflow_builds_each_version_of_swift_that_is_claimed():

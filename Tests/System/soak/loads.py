@@ -15,8 +15,9 @@ from pathlib import Path
 import confluent_kafka as kafka
 import confluent_kafka.admin
 import lockstep
-from harness import Connection, Error
-from region import MOUNTS, NODES, PASSWORD, monitoring
+
+from harness.resp import Connection, Error
+from soak.region import MOUNTS, NODES, PASSWORD
 
 
 @contextlib.contextmanager
@@ -29,7 +30,7 @@ def outage(*kinds):
 
 
 @contextlib.contextmanager
-def redis():
+def redis(region):
     """Yields a function that sends a command to some node. It raises `OSError` if the outcome is unknown."""
 
     def call(*command):
@@ -39,16 +40,18 @@ def redis():
         return reply
 
     tls = ssl.create_default_context(cafile="port.pem")
-    with contextlib.closing(Connection(6379, random.choice(list(NODES.values())), PASSWORD, tls)) as connection:
+    with contextlib.closing(Connection(6379, random.choice(region.addresses), PASSWORD, tls)) as connection:
         yield call
 
 
-def counters():
+def counters(region):
     """One script raises keys of several shards, and another node reads them."""
-    keys, script = ["a", "b", "c"], "local n; for _, key in ipairs(KEYS) do n = redis.call('incr', key) end; return n"
-    known = sent = 0
+    keys = ["a", "b", "c"]
+    script = "local n; for _, key in ipairs(KEYS) do n = redis.call('incr', key) end; return n"
+    known = 0
+    sent = 0
     while True:
-        with outage(OSError), redis() as writer, redis() as reader:
+        with outage(OSError), redis(region) as writer, redis(region) as reader:
             for _ in range(100):
                 sent += 1
                 written = writer("EVAL", script, len(keys), *keys)
@@ -59,14 +62,15 @@ def counters():
                 yield
 
 
-def values():
+def values(region):
     """Values, some of a megabyte, are read long after their writing. A write names the version that it replaces, so it cannot come late."""
     script = "if redis.call('getrange', KEYS[1], 0, 7) == ARGV[1] then return redis.call('set', KEYS[1], ARGV[2]) end"
     possible = [{b""} for _ in range(100)]
     while True:
-        with outage(OSError), redis() as call:
+        with outage(OSError), redis(region) as call:
             for key in random.sample(range(100), 100):
-                repeats, version = 500 if key else 125_000, os.urandom(8)
+                repeats = 500 if key else 125_000
+                version = os.urandom(8)
                 value = call("GET", key) or b""
                 assert value[:8] in possible[key] and value == value[:8] * repeats, (key, value[:16], len(value))
                 possible[key].add(version)
@@ -75,11 +79,16 @@ def values():
                 yield
 
 
-def stream():
+def stream(region):
     """An idempotent producer writes each record's expected offset, and a consumer group reads every record."""
     settings = {
-        "bootstrap.servers": ",".join(NODES.values()), "security.protocol": "SASL_SSL", "ssl.ca.location": "port.pem", "log_level": 0,
-        "sasl.mechanism": "PLAIN", "sasl.username": "default", "sasl.password": PASSWORD,
+        "bootstrap.servers": ",".join(region.addresses),
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": "port.pem",
+        "log_level": 0,
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": "default",
+        "sasl.password": PASSWORD,
     }
     admin = kafka.admin.AdminClient(settings)
     admin.create_topics([kafka.admin.NewTopic("soak", 1, config={"retention.records": "2000"})])["soak"].result()
@@ -98,7 +107,7 @@ def stream():
         yield
 
 
-def files():
+def files(region):
     """One mount replaces a file, and the other mount reads it. In the pauses, the reader looks often enough to take read leases."""
     known = 0
     for version in itertools.count(1):
@@ -121,7 +130,7 @@ def files():
             assert error.errno in (errno.EIO, errno.ESTALE), error
 
 
-def locks():
+def locks(region):
     """Two Python clients, which are never connected anew, take turns with a lock. Its fencing token grows."""
     token = 0
     with lockstep.connect("soak") as one, lockstep.connect("soak") as other:
@@ -132,23 +141,25 @@ def locks():
                 yield
 
 
-def pipeline():
+def pipeline(region):
     while True:
         number = random.randrange(30_000)
-        request = urllib.request.Request("http://127.0.0.1:8000", json.dumps({"number": number}).encode(), {"Content-Type": "application/json"})
+        request = urllib.request.Request(
+            "http://127.0.0.1:8000", json.dumps({"number": number}).encode(), {"Content-Type": "application/json"}
+        )
         with outage(OSError), urllib.request.urlopen(request, timeout=60) as answer:
             assert json.load(answer) == 2 * number
             yield
 
 
-def mirror():
+def mirror(region):
     """The metrics of some node show that the mirror keeps up."""
     while True:
         time.sleep(1)
-        with outage(OSError):
-            lag = re.search(r"^lockstep_mirror_lag_seconds\S* (.*)", monitoring(random.choice(list(NODES)), "/metrics"), re.M)
-            if lag and float(lag[1]) < 3:
-                yield
+        _, metrics = region.page(random.choice(NODES), "/metrics")
+        lag = re.search(r"^lockstep_mirror_lag_seconds\S* (.*)", metrics, re.M)
+        if lag and float(lag[1]) < 3:
+            yield
 
 
 LOADS = [counters, values, stream, files, locks, pipeline, mirror]

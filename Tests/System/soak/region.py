@@ -1,24 +1,26 @@
-"""Five nodes of a store in network namespaces, with a mirror, its witness, two mounts and a pipeline. All paths are relative."""
+"""Five nodes of a store on hosts of their own, with a mirror, its witness, two mounts and a pipeline. All paths are relative."""
 
-import base64
 import contextlib
 import os
 import secrets
 import shutil
 import signal
-import subprocess
 import sys
-import time
-import urllib.request
 from pathlib import Path
 
-from harness import LOCKSTEP
+from harness.namespaces import Network
+from harness.ports import get_page
+from harness.processes import Process, end_together, run, run_lockstep
+from harness.programs import LOCKSTEP
+from harness.waiting import until
 
-HUB = "10.79.0.100"
-NODES = {f"node-{number}": f"10.79.0.{number}" for number in range(1, 6)}
+NODES = [f"node-{number}" for number in range(1, 6)]
 MOUNTS = ["left", "right"]
 PASSWORD = secrets.token_hex()
-SEEDS = ",".join(f"{host}:7400" for host in NODES.values())
+MONITORING_PORT = 9400
+# The time that the region has to recover from a fault.
+RECOVERY_SECONDS = 180
+COMMAND_SECONDS = 300
 PIPELINE = """
 import lockstep
 
@@ -28,100 +30,104 @@ twice = lockstep.pipeline(name="twice")(lambda number: count(double(number)))
 """
 
 
-def run(*lines, **settings):
-    for line in lines:
-        words = [LOCKSTEP if word == "lockstep" else word for word in line.split()]
-        result = subprocess.run(words, env=os.environ | settings, capture_output=True, text=True, timeout=300, check=False)
-        assert result.returncode == 0, f"`{line}` has failed: {result.stdout}{result.stderr}"
-
-
 def identity(name):
     return {"LOCKSTEP_NAME": name, "LOCKSTEP_SECURITY": f"tls:tls/{name}"}
 
 
-def monitoring(node, path):
-    headers = {"Authorization": b"Basic " + base64.b64encode(f":{PASSWORD}".encode())}
-    with urllib.request.urlopen(urllib.request.Request(f"http://{NODES[node]}:9400{path}", headers=headers), timeout=20) as answer:
-        return answer.read().decode()
+class Region(contextlib.AbstractContextManager):
+    """The hosts and the processes. It changes the environment, from which the Python clients of the loads take their settings too."""
 
-
-def until(obstacle, seconds=180):
-    """Waits until a function returns no obstacle, and raises no error of the network."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if not (reason := obstacle()):
-                return
-        except OSError as error:
-            reason = f"{error.url}: {error.read()}" if hasattr(error, "url") else error
-        assert time.monotonic() < deadline, f"Stuck for {seconds} seconds: {reason}"
-        time.sleep(0.5)
-
-
-class Region:
     def __init__(self):
+        network = Network()
+        self.hosts = {node: network.add_host(node) for node in NODES}
+        self.addresses = [host.address for host in self.hosts.values()]
         self.processes = {}
-        Path("app.py").write_text(PIPELINE)
+        self._seeds = ",".join(f"{address}:7400" for address in self.addresses)
+        self._witness = f"{network.address}:7500"
         os.environ |= identity("client") | {
-            "LOCKSTEP_CLUSTER": "soak", "LOCKSTEP_KEY": secrets.token_hex(), "LOCKSTEP_SEEDS": SEEDS, "LOCKSTEP_FAILURE_TIMEOUT": "1s",
+            "LOCKSTEP_CLUSTER": "soak",
+            "LOCKSTEP_KEY": secrets.token_hex(),
+            "LOCKSTEP_SEEDS": self._seeds,
+            "LOCKSTEP_FAILURE_TIMEOUT": "1s",
             # The soak cuts the same node off many times a minute, and waits for its return each time.
             "LOCKSTEP_QUARANTINE_TIME": "0s",
-            "LOCKSTEP_JOIN_TIMEOUT": "3m", "LOCKSTEP_STORE_PASSWORD": PASSWORD, "no_proxy": "*",
+            "LOCKSTEP_JOIN_TIMEOUT": "3m",
+            "LOCKSTEP_STORE_PASSWORD": PASSWORD,
+            "no_proxy": "*",
         }
-        run(
-            f"mkdir -p /run/netns mirror {' '.join([*NODES, *MOUNTS])}", "mount -t tmpfs tmpfs /run/netns", "mount -t tmpfs tmpfs mirror",
-            "ip link set lo up", "ip link add hub up type bridge", f"ip address add {HUB}/24 dev hub",
-            "lockstep certificate authority --cluster soak --out authority",
-            *(f"lockstep certificate node --cluster soak --name {name} --authority authority --out tls" for name in [*NODES, "client", "mirror", "witness"]),
-            "openssl req -x509 -newkey rsa:2048 -nodes -keyout port.key -out port.pem -subj /CN=soak -addext subjectAltName="
-            + ",".join(f"IP:{host}" for host in NODES.values()),
-        )
-        for node, host in NODES.items():
-            run(
-                f"ip netns add {node}", f"ip link add {node} up master hub type veth peer name eth0 netns {node}",
-                f"ip -n {node} address add {host}/24 dev eth0", f"ip -n {node} link set eth0 up", f"ip -n {node} link set lo up",
-                # A disk of its own, which a fault can fill.
-                f"mount -t tmpfs -o size=1g tmpfs {node}",
-            )
+        Path("app.py").write_text(PIPELINE)
+        self._make_disks()
+        self._make_certificates()
+
+    def __exit__(self, *_):
+        self.end(*self.processes)
+        for name in [*MOUNTS, "mirror", *NODES]:
+            if f" {Path(name).absolute()} " in Path("/proc/self/mounts").read_text():
+                run(f"umount --lazy {name}")
+
+    def _make_disks(self):
+        for name in ["mirror", *NODES, *MOUNTS]:
+            os.mkdir(name)
+        run("mount -t tmpfs tmpfs mirror")
+        # Each node has a disk of its own, which a fault can fill.
+        for node in NODES:
+            run(f"mount -t tmpfs -o size=1g tmpfs {node}")
+
+    def _make_certificates(self):
+        run_lockstep("certificate authority --cluster soak --out authority")
+        for name in [*NODES, "client", "mirror", "witness"]:
+            run_lockstep(f"certificate node --cluster soak --name {name} --authority authority --out tls")
+        names = ",".join(f"IP:{address}" for address in self.addresses)
+        run(f"openssl req -x509 -newkey rsa:2048 -nodes -keyout port.key -out port.pem -subj /CN=soak -addext subjectAltName={names}")
 
     def start(self, name, **settings):
-        if host := NODES.get(name):
-            options = f"--data {name}/data --bind {host} --kafka-port 9092 --shards 3 --files-history 32MiB --monitoring {host}:9400"
-            command = ["nsenter", f"--net=/run/netns/{name}", LOCKSTEP, "store", *options.split(), "--tls-certificate=port.pem", "--tls-key=port.key"]
+        if name in NODES:
             settings |= {
-                "LOCKSTEP_LISTEN": f"{host}:7400", "LOCKSTEP_EXPECTING": "5", "LOCKSTEP_FABRIC": "tcp",
-                "LOCKSTEP_MIRROR": f"witness:{HUB}:7500", "LOCKSTEP_MONITORING_PASSWORD": PASSWORD,
+                "LOCKSTEP_LISTEN": f"{self.hosts[name].address}:7400",
+                "LOCKSTEP_EXPECTING": str(len(NODES)),
+                "LOCKSTEP_FABRIC": "tcp",
+                "LOCKSTEP_MIRROR": f"witness:{self._witness}",
+                "LOCKSTEP_MONITORING_PASSWORD": PASSWORD,
             }
-        else:
-            command = {
-                "witness": [LOCKSTEP, "mirror", "witness", "--listen", f"{HUB}:7500", "--data", "witness"],
-                "mirror": [LOCKSTEP, "mirror", "run", "--from", SEEDS, "--to", "mirror/data"],
-                "pipeline": [sys.executable, "-m", "lockstep", "serve", "app.py", "--client"],
-            }.get(name, [LOCKSTEP, "mount", name])
         settings |= identity(name if Path("tls", name).exists() else "client")
-        with open(f"{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(command, env=os.environ | settings, stdout=log, stderr=log)
+        self.processes[name] = Process(self._command(name), settings, Path(f"{name}.log"))
+
+    def _command(self, name):
+        if name == "witness":
+            return [LOCKSTEP, "mirror", "witness", "--listen", self._witness, "--data", "witness"]
+        if name == "mirror":
+            return [LOCKSTEP, "mirror", "run", "--from", self._seeds, "--to", "mirror/data"]
+        if name == "pipeline":
+            return [sys.executable, "-m", "lockstep", "serve", "app.py", "--client"]
+        if name in MOUNTS:
+            return [LOCKSTEP, "mount", name]
+        host = self.hosts[name]
+        options = f"--data {name}/data --bind {host.address} --kafka-port 9092 --shards 3 --files-history 32MiB"
+        options += f" --monitoring {host.address}:{MONITORING_PORT} --tls-certificate=port.pem --tls-key=port.key"
+        return host.command(LOCKSTEP, "store", *options.split())
 
     def end(self, *names, by=signal.SIGKILL):
-        for name in names:
-            self.processes[name].send_signal(by)
-        for name in names:
-            self.processes.pop(name).wait(120)
+        end_together([self.processes.pop(name) for name in names], by)
+
+    def page(self, node, path):
+        return get_page(self.hosts[node].address, MONITORING_PORT, path, PASSWORD, timeout=20)
 
     def heal(self):
         """Repairs the network, starts the processes that a fault has ended, and waits until all nodes are ready."""
-        run(*(f"ip -n {node} route flush type blackhole" for node in NODES))
-        for names in ["witness", *NODES], ["mirror", *MOUNTS, "pipeline"]:
+        for host in self.hosts.values():
+            host.unblock_all()
+        for names in [["witness", *NODES], ["mirror", *MOUNTS, "pipeline"]]:
             for name in set(names) - set(self.processes):
                 self.start(name)
-            until(self._obstacle)
-        until(lambda: [mount for mount in MOUNTS if not os.path.ismount(mount)])
+            until(lambda: not self._unready(), lambda: f"these nodes are ready: {self._unready()}", RECOVERY_SECONDS, interval=0.5)
+        until(lambda: all(map(os.path.ismount, MOUNTS)), "both mounts are there", RECOVERY_SECONDS, interval=0.5)
 
-    def _obstacle(self):
+    def _unready(self):
+        """Returns the reason of each node that is not ready."""
         ended = {name: process.returncode for name, process in self.processes.items() if process.poll() is not None}
         assert not ended, f"Processes have ended by themselves: {ended}"
-        for node in NODES:
-            monitoring(node, "/health/ready")
+        pages = {node: self.page(node, "/health/ready") for node in NODES}
+        return {node: text for node, (code, text) in pages.items() if code != 200}
 
     def usage(self, name):
         """Returns the MiB of memory, the descriptors and the mappings of a process, and the MiB on its disk."""
@@ -137,6 +143,7 @@ class Region:
     def kill_workers(self):
         """Kills the workers of the pipeline. `/proc` shows only the processes of the soak."""
         for name in Path("/proc").glob("[0-9]*/comm"):
+            # A process may end meanwhile.
             with contextlib.suppress(OSError):
                 if name.read_text().startswith("w:"):
                     os.kill(int(name.parent.name), signal.SIGKILL)

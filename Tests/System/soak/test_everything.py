@@ -4,22 +4,27 @@ Faults that end all nodes come only in the first fifth of the time, and at the e
 running, so that their memory, descriptors and disk show any leak. The logs are kept if the soak fails.
 """
 
-import argparse
 import collections
 import glob
 import os
 import random
 import shutil
 import signal
-import sys
-import tempfile
 import threading
 import time
 import traceback
 
-from loads import LOADS
-from region import NODES, Region, identity, run, until
+import pytest
 
+from harness.processes import run, run_lockstep
+from harness.waiting import until
+from soak.loads import LOADS
+from soak.region import COMMAND_SECONDS, NODES, RECOVERY_SECONDS, Region, identity
+
+pytestmark = pytest.mark.isolated
+
+# In a shorter soak, the logs have not yet reached the size at which snapshots replace them.
+LEAK_CHECK_SECONDS = 1800
 SURVIVOR, *MORTALS = NODES
 
 
@@ -27,15 +32,28 @@ class Faults:
     """Each public method causes a fault, which `Region.heal` ends."""
 
     def __init__(self, region, draw):
-        self.region, self.draw = region, draw
+        self.region = region
+        self.draw = draw
         self.total = [self.kill_all, self.rolling_restart, self.promotion]
         self.partial = [
-            self.kill, self.leave, self.freeze, self.partition, self.one_way_cut, self.network_outage, self.lost_disk, self.full_disk,
-            self.wrong_clock, self.resize, self.lost_fence, region.kill_workers,
+            self.kill,
+            self.leave,
+            self.freeze,
+            self.partition,
+            self.one_way_cut,
+            self.network_outage,
+            self.lost_disk,
+            self.full_disk,
+            self.wrong_clock,
+            self.resize,
+            self.lost_fence,
+            region.kill_workers,
         ]
 
     def _cut(self, pairs):
-        run(*(f"ip -n {one} route add blackhole {NODES[other]}" for one, other in pairs if one != other))
+        for sender, receiver in pairs:
+            if sender != receiver:
+                self.region.hosts[sender].block(self.region.hosts[receiver])
 
     def kill(self):
         self.region.end(*self.draw.sample(MORTALS, self.draw.randint(1, 3)))
@@ -53,22 +71,22 @@ class Faults:
 
     def freeze(self):
         process = self.region.processes[self.draw.choice(sorted(self.region.processes))]
-        process.send_signal(signal.SIGSTOP)
-        time.sleep(self.draw.uniform(0.5, 15))
-        process.send_signal(signal.SIGCONT)
+        with process.stopped():
+            time.sleep(self.draw.uniform(0.5, 15))
 
     def partition(self):
-        side = self.draw.sample(list(NODES), self.draw.randint(1, 2))
+        side = self.draw.sample(NODES, self.draw.randint(1, 2))
         self._cut((one, other) for one in NODES for other in NODES if (one in side) != (other in side))
 
     def one_way_cut(self):
-        self._cut([self.draw.sample(list(NODES), 2)])
+        self._cut([self.draw.sample(NODES, 2)])
 
     def network_outage(self):
         self._cut((one, other) for one in NODES for other in NODES)
 
     def lost_disk(self):
-        self.region.end(node := self.draw.choice(MORTALS))
+        node = self.draw.choice(MORTALS)
+        self.region.end(node)
         shutil.rmtree(f"{node}/data")
 
     def full_disk(self):
@@ -80,34 +98,41 @@ class Faults:
         os.remove(filler.name)
 
     def wrong_clock(self):
-        self.region.end(node := self.draw.choice(MORTALS))
+        node = self.draw.choice(MORTALS)
+        self.region.end(node)
         [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
         self.region.start(node, LD_PRELOAD=library, FAKETIME=self.draw.choice(["+20", "-20"]), FAKETIME_DONT_FAKE_MONOTONIC="1")
         time.sleep(10)
         self.region.end(node)
 
     def resize(self):
-        run(f"lockstep shards resize store --to {self.draw.randint(2, 5)}")
+        run_lockstep(f"shards resize store --to {self.draw.randint(2, 5)}", timeout=COMMAND_SECONDS)
 
     def lost_fence(self):
         self.region.end(*self.draw.sample(["mirror", "witness"], self.draw.randint(1, 2)))
 
     def promotion(self):
         """Replaces the data of all nodes by that of the mirror. The loads would notice any loss."""
-        run(f"lockstep mirror promote mirror/data --name {SURVIVOR}", **identity("mirror"))
+        run_lockstep(f"mirror promote mirror/data --name {SURVIVOR}", settings=identity("mirror"), timeout=COMMAND_SECONDS)
         self.region.end(*NODES, "mirror")
-        run(*(f"rm -r {node}/data" for node in NODES), f"mv mirror/data {SURVIVOR}/data")
-        run(*(f"lockstep log prepare {SURVIVOR}/data --name {node} --to {node}/data" for node in MORTALS))
+        for node in NODES:
+            shutil.rmtree(f"{node}/data")
+        run(f"mv mirror/data {SURVIVOR}/data")
+        for node in MORTALS:
+            run_lockstep(f"log prepare {SURVIVOR}/data --name {node} --to {node}/data", timeout=COMMAND_SECONDS)
 
 
 class Soak:
-    def __init__(self, seed):
-        self.region, self.draw = Region(), random.Random(seed)
-        self.successes, self.caused, self.errors = {load.__name__: 0 for load in LOADS}, collections.Counter(), []
+    def __init__(self, region, seed):
+        self.region = region
+        self.draw = random.Random(seed)
+        self.successes = {load.__name__: 0 for load in LOADS}
+        self.caused = collections.Counter()
+        self.errors = []
 
     def drive(self, load):
         try:
-            for _ in load():
+            for _ in load(self.region):
                 self.successes[load.__name__] += 1
                 time.sleep(0.1)
         except Exception:
@@ -115,8 +140,12 @@ class Soak:
 
     def wait_for_loads(self):
         before = dict(self.successes)
-        until(lambda: not self.errors and [name for name, count in before.items() if self.successes[name] < count + 5])
-        assert not self.errors, self.errors[0]
+
+        def stuck():
+            assert not self.errors, self.errors[0]
+            return [name for name, count in before.items() if self.successes[name] < count + 5]
+
+        until(lambda: not stuck(), lambda: f"the loads {stuck()} go on", RECOVERY_SECONDS, interval=0.5)
 
     def cause(self, fault):
         print(time.strftime("%X"), fault.__name__)
@@ -131,7 +160,9 @@ class Soak:
         for load in LOADS:
             threading.Thread(target=self.drive, args=[load], daemon=True).start()
         self.wait_for_loads()
-        faults, start, samples = Faults(self.region, self.draw), time.monotonic(), []
+        faults = Faults(self.region, self.draw)
+        start = time.monotonic()
+        samples = []
         while time.monotonic() < start + seconds / 5:
             self.cause(self.draw.choice(faults.partial + faults.total))
         while time.monotonic() < start + seconds:
@@ -141,31 +172,21 @@ class Soak:
         for fault in faults.total:
             self.cause(fault)
         print(f"Faults: {dict(self.caused)}\nSuccesses: {self.successes}")
-        # In a short soak, the logs have not yet reached the size at which snapshots replace them.
-        for name in samples[0] if seconds >= 1800 else []:
-            earlier, later = (max(sample[name] for sample in half) for half in (samples[: len(samples) // 2], samples[len(samples) // 2 :]))
-            assert later <= 1.25 * earlier + 16, f"The peak of {name} has grown from {earlier} to {later}."
+        if seconds >= LEAK_CHECK_SECONDS:
+            check_for_leaks(samples)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=float, default=5)
-    parser.add_argument("--seed", type=int, default=1)
-    options, folder = parser.parse_args(), tempfile.mkdtemp(prefix="lockstep-soak-")
-    os.chdir(folder)
-    soak = Soak(options.seed)
-    try:
-        soak.run(60 * options.minutes)
-    except BaseException:
-        print(f"{traceback.format_exc()}The logs are in {folder}.", file=sys.stderr)
-        return 1
-    finally:
-        soak.region.end(*soak.region.processes)
-    run(f"umount --lazy left right mirror {' '.join(NODES)}")
-    shutil.rmtree(folder, ignore_errors=True)
-    return 0
+def check_for_leaks(samples):
+    middle = len(samples) // 2
+    for name in samples[0]:
+        earlier = max(sample[name] for sample in samples[:middle])
+        later = max(sample[name] for sample in samples[middle:])
+        assert later <= 1.25 * earlier + 16, f"The peak of {name} has grown from {earlier} to {later}."
 
 
-if __name__ == "__main__":
-    # The threads of the loads never end.
-    os._exit(main())
+def test_every_load_goes_on_after_every_fault(option, tmp_path):
+    # The threads of the loads never end, and use relative paths. So the test never leaves this folder.
+    os.chdir(tmp_path)
+    print(f"The logs are in {tmp_path}.")
+    with Region() as region:
+        Soak(region, option("seed", 1)).run(60 * option("minutes", 5))

@@ -1,88 +1,105 @@
-#!/usr/bin/env python3
 """Follows "Operate it" of docs/store/README.md, and connects with TLS."""
 
-import contextlib
 import os
 import re
 import signal
 import socket
 import ssl
-import subprocess
-import tempfile
 import time
-import urllib.request
 
-from harness import LOCKSTEP, Store, free_ports, wait_for
+import pytest
+
+from harness.ports import LOOPBACK, free_ports, get_page
+from harness.processes import run, run_lockstep
+from harness.programs import LOCKSTEP
+from harness.resp import connect_when_serving
+from harness.store import Store
 
 
-def lockstep(*arguments):
-    return subprocess.run([LOCKSTEP, *arguments], check=True, capture_output=True, text=True).stdout
+@pytest.fixture
+def start_store(processes):
+    """Returns a function that starts `lockstep store`."""
 
+    def start(directory, port, *options, settings=None):
+        return processes.start([LOCKSTEP, "store", "--data", directory, "--port", port, *options], settings)
 
-@contextlib.contextmanager
-def store(directory, port, *options, **settings):
-    command = [LOCKSTEP, "store", "--data", directory, "--port", str(port), *options]
-    process = subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.PIPE, text=True)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
+    return start
 
 
 def next_ready(process):
     """Returns the port and the process ID of the next node that opens its port."""
-    return next(tuple(map(int, found.groups())) for line in process.stdout if (found := re.search(r":(\d+) \(process (\d+)", line)))
+    for line in process.stdout:
+        if found := re.search(r":(\d+) \(process (\d+)", line):
+            return int(found[1]), int(found[2])
+    pytest.fail("The store has ended before a node opened its port.")
 
 
-with tempfile.TemporaryDirectory() as folder:
-    port, _, _, monitoring, _, _, restored, _, _, secure = free_ports(10)
-    with store(f"{folder}/data", port, "--nodes", "3", "--monitoring", f"127.0.0.1:{monitoring}") as process:
-        nodes = dict(next_ready(process) for _ in range(3))
-        for count, (own, node) in enumerate(nodes.items(), 1):
-            os.kill(node, signal.SIGTERM)
-            assert wait_for(port + (own - port + 1) % 3)("INCR", "restarts") == count
-            assert next_ready(process)[0] == own and wait_for(own)("GET", "restarts") == b"%d" % count
-        for path, text in ("metrics", 'group="store/0"'), ("health/ready", "ok"), ("status.json", "store/0"):
-            assert text in urllib.request.urlopen(f"http://127.0.0.1:{monitoring + 2}/{path}").read().decode()
-        lockstep("log", "backup", f"{folder}/data/node-1", "--to", f"{folder}/backup")
-        wait_for(port)("SET", "later", 1)
-    lockstep("log", "restore", f"{folder}/backup", "--to", f"{folder}/restored/node-1", "--cluster", f"store-{port}", "--name", "node-1")
-    with store(f"{folder}/restored", restored, "--nodes", "3"):
-        assert wait_for(restored + 2)("MGET", "restarts", "later") == [b"3", None]
-    print("A rolling restart, the monitoring port, a backup and a restore work.")
+def test_a_rolling_restart_the_monitoring_port_a_backup_and_a_restore_work(start_store, tmp_path):
+    # Three nodes take three ports in a row.
+    port, monitoring_port, restored_port = free_ports(9)[::3]
+    store = start_store(tmp_path / "data", port, "--nodes=3", f"--monitoring={LOOPBACK}:{monitoring_port}")
+    process_ids = dict(next_ready(store) for _ in range(3))
+    for count, (own_port, process_id) in enumerate(process_ids.items(), 1):
+        next_port = port + (own_port - port + 1) % 3
+        os.kill(process_id, signal.SIGTERM)
+        assert connect_when_serving(next_port)("INCR", "restarts") == count
+        assert next_ready(store)[0] == own_port
+        assert connect_when_serving(own_port)("GET", "restarts") == b"%d" % count
 
-    certificate, key = f"{folder}/certificate.pem", f"{folder}/key.pem"
-    request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-out", certificate, "-keyout", key]
-    subprocess.run(request, check=True, capture_output=True)
-    with store(f"{folder}/secure", secure, "--tls-certificate", certificate, "--tls-key", key) as process:
-        next_ready(process)
-        context = ssl.create_default_context(cafile=certificate)
-        with context.wrap_socket(socket.create_connection(("127.0.0.1", secure), 30), server_hostname="localhost") as connection:
-            connection.sendall(b"SET a 1\r\n")
-            assert connection.recv(100) == b"+OK\r\n"
-    print("TLS works.")
+    for path, expected in {"/metrics": 'group="store/0"', "/health/ready": "ok", "/status.json": "store/0"}.items():
+        code, text = get_page(LOOPBACK, monitoring_port + 2, path, timeout=60)
+        assert code == 200 and expected in text
 
-    with contextlib.ExitStack() as running:
-        ports = dict(zip(["a", "b", "c", "witness-1", "witness-2"], free_ports(10)))
+    run_lockstep(f"log backup {tmp_path}/data/node-1 --to {tmp_path}/backup")
+    connect_when_serving(port)("SET", "later", 1)
+    store.end()
+    run_lockstep(f"log restore {tmp_path}/backup --to {tmp_path}/restored/node-1 --cluster store-{port} --name node-1")
+    start_store(tmp_path / "restored", restored_port, "--nodes=3")
+    assert connect_when_serving(restored_port + 2)("MGET", "restarts", "later") == [b"3", None]
 
-        def start(name):
-            role = "witness" if name.startswith("witness") else "member"
-            settings = {"LOCKSTEP_CLUSTER": f"witnessed-{port}", "LOCKSTEP_NAME": name, "LOCKSTEP_EXPECTING": "5", "LOCKSTEP_ROLE": role}
-            return running.enter_context(store(f"{folder}/{name}", ports[name], "--kafka-port", str(ports[name] + 5), **settings))
 
-        nodes = [start(name) for name in ports]
-        wait_for(ports["a"])("SET", "a", 1)
-        for node in nodes[:3]:
-            node.kill()
-            time.sleep(1)
-        for name in "abc":
-            start(name)
-        assert [wait_for(ports[name])("GET", "a") for name in "abc"] == [b"1"] * 3
-    print("The store comes back after only its witnesses have survived.")
+def test_a_client_connects_with_tls(start_store, tmp_path):
+    [port] = free_ports(1)
+    certificate = tmp_path / "certificate.pem"
+    key = tmp_path / "key.pem"
+    run(f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -out {certificate} -keyout {key}")
+    next_ready(start_store(tmp_path / "data", port, "--tls-certificate", certificate, "--tls-key", key))
+    context = ssl.create_default_context(cafile=certificate)
+    with context.wrap_socket(socket.create_connection((LOOPBACK, port), 30), server_hostname="localhost") as connection:
+        connection.sendall(b"SET a 1\r\n")
+        assert connection.recv(100) == b"+OK\r\n"
 
-with Store("--shards=2") as sharded:
-    sharded.kill(0)
-    sharded.options = ["--shards=4"]
-    sharded.start_all()
-print("A node ignores --shards at a later start.")
+
+def test_the_store_comes_back_after_only_its_witnesses_have_survived(start_store, tmp_path):
+    members = ["a", "b", "c"]
+    names = [*members, "witness-1", "witness-2"]
+    free = free_ports(2 * len(names))
+    ports = dict(zip(names, free[: len(names)], strict=True))
+    kafka_ports = dict(zip(names, free[len(names) :], strict=True))
+
+    def start(name):
+        settings = {
+            "LOCKSTEP_CLUSTER": f"witnessed-{ports['a']}",
+            "LOCKSTEP_NAME": name,
+            "LOCKSTEP_EXPECTING": str(len(names)),
+            "LOCKSTEP_ROLE": "member" if name in members else "witness",
+        }
+        return start_store(tmp_path / name, ports[name], "--kafka-port", kafka_ports[name], settings=settings)
+
+    nodes = {name: start(name) for name in names}
+    connect_when_serving(ports["a"])("SET", "a", 1)
+    for name in members:
+        nodes[name].kill()
+        time.sleep(1)
+    for name in members:
+        start(name)
+    for name in members:
+        assert connect_when_serving(ports[name])("GET", "a") == b"1"
+
+
+def test_a_node_ignores_the_number_of_shards_at_a_later_start():
+    with Store("--shards=2") as store:
+        store.kill(0)
+        store.options = ["--shards=4"]
+        # This fails unless all nodes serve again.
+        store.start_all()

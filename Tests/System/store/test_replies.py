@@ -1,172 +1,101 @@
-#!/usr/bin/env python3
-"""Sends the same random commands to three nodes and to Valkey, and fails at replies that differ.
+"""Sends the same random commands to three nodes and to Valkey, and fails at replies that differ."""
 
-usage: compare.py [--commands N] [--seed N] [--shards N]
-
-The commands leave out what docs/store/commands.md lists as different, and what depends on the time or on chance. A tenth of them is
-damaged, to compare the errors too. A damaged command may have several faults, so there any error equals any other.
-"""
-
-import argparse
 import collections
-import random
-import sys
 
-from harness import Connection, Error, Store, valkey
+import pytest
 
-# `a|b` is a choice, `[…]` is optional, `{…}` comes one to three times, and a word in lower case is drawn from WORDS.
-FORMS = """
-SET key value [NX|XX] [GET] [EXAT far|KEEPTTL]; SET key value IFEQ value; GET key; GETSET key value; GETDEL key; SETNX key value
-DELIFEQ key value; GETEX key [EXAT far|PERSIST]; MGET {key}; MSET {key value}; MSETNX {key value}; APPEND key value; STRLEN key
-SETRANGE key small value; GETRANGE key index index; INCR key; DECR key; INCRBY key integer; DECRBY key integer; INCRBYFLOAT float half
-LCS key key [LEN|IDX] [MINMATCHLEN small] [WITHMATCHLEN]; SETBIT key offset 0|1; GETBIT key offset; BITCOUNT key [index index [BIT|BYTE]]
-BITPOS key 0|1 [index [index [BIT|BYTE]]]; BITOP AND|OR|XOR key {key}; BITOP NOT key key; BITFIELD_RO key GET width offset
-BITFIELD key [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset field} [GET width offset]; PFADD log {count}; PFCOUNT {log}; PFMERGE log {log}
-DEL {key}; EXISTS {key}; TYPE key; RENAME key key; RENAMENX key key; COPY key key [DB 0|1] [REPLACE]; MOVE key 0|1; SELECT 0|0|1; DBSIZE
-KEYS pattern; EXPIREAT key far|1 [NX|XX|GT|LT]; EXPIRETIME key; PERSIST key; SORT list [LIMIT index index] [DESC] [ALPHA] [STORE list]
-HSET hash {member value}; HSETNX hash member value; HGET hash member; HMGET hash {member}; HDEL hash {member}; HLEN hash; HKEYS hash
-HVALS hash; HGETALL hash; HEXISTS hash member; HSTRLEN hash member; HINCRBY hash member integer; HINCRBYFLOAT hash f half
-HEXPIREAT hash far|1 [NX|XX|GT|LT] FIELDS 2 member member; HEXPIRETIME hash FIELDS 1 member; HPERSIST hash FIELDS 1 member
-HGETEX hash [EXAT far|PERSIST] FIELDS 1 member; HSETEX hash [FNX|FXX] [EXAT far|KEEPTTL] FIELDS 1 member value; HGETDEL hash FIELDS 1 member
-LPUSH list {value}; RPUSH list {value}; LPUSHX list value; LPOP list [small]; RPOP list [small]; LLEN list; LINDEX list index
-LRANGE list index index; LSET list index value; LINSERT list BEFORE|AFTER value value; LREM list index value; LTRIM list index index
-LPOS list value [RANK index] [COUNT small] [MAXLEN small]; LMOVE list list LEFT|RIGHT LEFT|RIGHT; RPOPLPUSH list list
-LMPOP 2 list list LEFT|RIGHT [COUNT small]; SADD set {member}; SREM set {member}; SMOVE set set member; SCARD set; SISMEMBER set member
-SMISMEMBER set {member}; SMEMBERS set; SINTER {set}; SUNION {set}; SDIFF {set}; SINTERSTORE|SUNIONSTORE|SDIFFSTORE set {set}
-SINTERCARD 2 set set [LIMIT small]; ZADD zset [NX|XX] [GT|LT] [CH] {score member}; ZADD zset [NX|XX|GT] INCR score member
-ZINCRBY zset score member; ZREM zset {member}; ZCARD zset; ZSCORE zset member; ZMSCORE zset {member}; ZRANK|ZREVRANK zset member [WITHSCORE]
-ZCOUNT zset bound bound; ZRANGE zset index index [REV] [WITHSCORES]; ZRANGE zset bound bound BYSCORE [REV] [LIMIT index index] [WITHSCORES]
-ZRANGEBYSCORE|ZREVRANGEBYSCORE zset bound bound [WITHSCORES] [LIMIT small index]; ZREVRANGE zset index index; ZRANGESTORE zset zset index index
-ZADD words {0 member}; ZRANGEBYLEX|ZREVRANGEBYLEX words edge edge [LIMIT small index]; ZLEXCOUNT|ZREMRANGEBYLEX words edge edge
-ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZPOPMIN|ZPOPMAX zset [small]; ZMPOP 2 zset zset MIN|MAX [COUNT small]
-ZUNION|ZINTER 2 zset zset|set [WEIGHTS half half] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]; ZDIFF 2 zset zset [WITHSCORES]
-ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE zset 2 zset zset; ZINTERCARD 2 zset zset; XADD stream [NOMKSTREAM] [MAXLEN 8|MINID id] next {member value}
-XADD stream next member value; XLEN stream; XRANGE stream start end [COUNT small]; XREVRANGE stream end start [COUNT small]; XDEL stream {id}
-XTRIM stream MAXLEN small; XREAD [COUNT small] STREAMS stream id|$; XGROUP CREATE stream group id|$|0 [MKSTREAM]; XGROUP SETID stream group id|$
-XGROUP DESTROY stream group; XGROUP CREATECONSUMER|DELCONSUMER stream group member; XACK stream group {id}; XPENDING stream group
-XREADGROUP GROUP group member [COUNT small] [NOACK] STREAMS stream >|>|0; XCLAIM stream group member 0 {id} [FORCE] [JUSTID]
-XAUTOCLAIM stream group member 0 start [COUNT small] [JUSTID]; XINFO GROUPS stream; HELLO 2|3; MULTI; EXEC; EXEC; EXEC; WATCH key; DISCARD
-GEOADD places [NX|CH] {degrees degrees member}; GEODIST places member member [km|mi]; GEOHASH places {member}
-GEOSEARCH places FROMLONLAT degrees degrees BYRADIUS reach km ASC [COUNT 3] [WITHDIST] [WITHHASH]
-GEOSEARCH places FROMLONLAT degrees degrees BYBOX reach reach km DESC; EVAL script 1 key value; EVAL text 0 value lua
-"""
-KEYS = {kind: [f"{kind}{index}" for index in range(3)] for kind in ["key", "hash", "list", "set", "zset", "stream"]}
-WORDS = {
-    "log": ["log0", "log1", "log2"], "words": ["words"], "group": ["g", "h"], "far": [4102444800, 4102444900],
-    "value": ["", "a", "ab", "banana", "0", "7", "-3", "1.5", "x" * 30], "member": ["a", "b", "c", "d", "1", "2", "10"],
-    "field": [0, 1, -1, 5, 255, -129, 2**62, -2**62], "degrees": [number / 997 for number in range(-60000, 60000)], "reach": [0, 500, 2000, 5000],
-    "small": range(5), "count": range(5000), "index": range(-6, 7), "offset": [0, 1, 7, 8, 13, 100, 200000],
-    "integer": [0, 1, -1, 5, 255, -129, 2**62, 2**63 - 1, 1 - 2**63], "half": [0, 0.5, -1.5, 2, 1024.25],
-    "score": [0, 1, 2, -1, 0.1, 1e-9, 2.5e20, 1e300, "inf", "-inf"], "bound": [0, 1, "(1", 2, "(0", "-inf", "+inf", "(inf"],
-    "edge": ["-", "+", "[a", "(a", "[c", "(c", "[1"], "width": ["u1", "u8", "i5", "i16", "u63", "i64"],
-    "pattern": ["*", "k*", "?ey[0-1]", "*[^0]", "s*t?", "\\key1"],
-    "script": [
-        "return redis.call('get', KEYS[1])", "return {redis.pcall('incr', KEYS[1]), 3.7, true, false, {ARGV[1]}}",
-        "redis.call('set', KEYS[1], cmsgpack.pack({1.5, -200, 70000, ARGV[1], 0.1})) return 1",
-        "return cjson.encode({cmsgpack.unpack(cmsgpack.pack(ARGV[1], {a = -2^40}))})", "return redis.sha1hex(ARGV[1])",
-        "redis.setresp(3) return redis.call('hgetall', 'hash0') and redis.call('type', KEYS[1])", "return {double = #ARGV[1] / 4}",
-    ],
-    "text": [
-        "return {string.find(ARGV[1], ARGV[2])}", "return {string.match(ARGV[1], ARGV[2], 2)}",
-        "return {string.gsub(ARGV[1], ARGV[2], '<%0%1>')}", "return {ARGV[1]:gsub(ARGV[2], {a = 'A'}, 2)}",
-        "local all = {} for part in ARGV[1]:gmatch(ARGV[2]) do all[#all + 1] = part end return all",
-    ],
-    "lua": ["", "a*", "(a)(n?)", "^b.-a", "%d+$", "[^%a.]", "()a+()", "%bba", "%f[%w]%w", "(an)%1", "[a-c]-n", "((.).)", "%", "[a", "(a"],
-}
+from harness.ports import LOOPBACK, free_ports
+from harness.resp import Error, connect_when_serving
+from harness.store import Store
+from store.random_commands import ALL_KEYS, Generator
+
+# The commands whose replies have no order, with the number of elements that belong together.
 UNORDERED = {"KEYS": 1, "SMEMBERS": 1, "SINTER": 1, "SUNION": 1, "SDIFF": 1, "HKEYS": 1, "HVALS": 1, "HGETALL": 2}
 
 
-class Generator:
-    def __init__(self, seed):
-        self.random, self.time = random.Random(seed), 1
-        self.forms = [form.split() for line in FORMS.strip().split("\n") for form in line.replace("[", "[ ").replace("]", " ]")
-                      .replace("{", "{ ").replace("}", " }").split(";")]
-
-    def word(self, name):
-        draw = self.random
-        if name in KEYS:
-            return draw.choice(KEYS[name if draw.random() < 0.97 else draw.choice(list(KEYS))])
-        if name == "next":
-            self.time += draw.randrange(2)
-            return f"{self.time}-*"
-        if name in ("id", "start", "end"):
-            near = f"{max(1, self.time - draw.randrange(12))}-{draw.randrange(2)}"
-            return near if name == "id" else draw.choice([near, "(" + near, near[:-2], "-" if name == "start" else "+"])
-        return draw.choice(WORDS[name]) if name in WORDS else name
-
-    def expand(self, tokens):
-        words, tokens = [], list(tokens)
-        while tokens:
-            token = tokens.pop(0)
-            if token not in "[{":
-                words.append(self.word(self.random.choice(token.split("|"))))
-                continue
-            inner, depth = [], 1
-            while (depth := depth + (tokens[0] in "[{") - (tokens[0] in "]}")) > 0:
-                inner.append(tokens.pop(0))
-            tokens.pop(0)
-            # In `[EXAT far|PERSIST]` the choice is between all that is before the bar and all that is after it.
-            if len(inner) > 1 and "|" in inner[1] and inner[1].split("|")[1].isalpha() and inner[0] in ("EXAT", "MAXLEN"):
-                inner = self.random.choice(" ".join(inner).split("|")).split()
-            for _ in range(self.random.randrange(2) if token == "[" else self.random.randrange(1, 4)):
-                words += self.expand(inner)
-        return words
-
-    def command(self):
-        """Returns a command, and whether it is damaged."""
-        words = self.expand(self.random.choice(self.forms))
-        if self.random.random() > 0.1 or len(words) < 3 or words[0] in ("EVAL", "XADD", "PFADD", "PFMERGE") or {"words", "places", "FIELDS"} & set(words):
-            return words, False
-        place = self.random.randrange(2, len(words) + 1)
-        words[place:place + 1] = self.random.choice([[], ["wrong"], [""]])
-        return words, True
+@pytest.fixture
+def valkey(suites, processes, tmp_path):
+    """A connection to a Valkey server without persistence."""
+    [port] = free_ports(1)
+    processes.start([suites / "valkey/bin/valkey-server", "--port", port, "--bind", LOOPBACK, "--save", ""], log=tmp_path / "valkey.log")
+    return connect_when_serving(port)
 
 
-def canonical(command, reply, is_damaged):
+def canonical(command, reply):
     """Returns a reply without the parts in which two right answers may differ."""
     if isinstance(reply, Error):
-        return "an error" if is_damaged or command[0] == "EVAL" else reply
-    if command[0] == "HELLO":
+        # A damaged command may have several mistakes, and each server may report another one.
+        return "an error" if command.is_damaged or command.name == "EVAL" else reply
+    if command.name == "HELLO":
         return "a greeting"
-    if command[0] in UNORDERED and not isinstance(reply, str):
+    if command.name in UNORDERED and not isinstance(reply, str):
         kind, elements = reply if isinstance(reply, tuple) else ("*", reply)
-        return kind, sorted(zip(*[iter(elements)] * UNORDERED[command[0]]))
+        size = UNORDERED[command.name]
+        return kind, sorted(elements[start : start + size] for start in range(0, len(elements), size))
     return reply
 
 
-def compare(ours, theirs, generator, count, has_shards):
-    """Returns the number of differences. After each, both servers begin empty again."""
-    differences, queued, recent = 0, [], collections.deque(maxlen=2000)
-    for _ in range(count):
-        command, is_damaged = generator.command()
-        is_nested = queued or command[0] == "EVAL"
-        if queued and command[0] == "HELLO" or has_shards and is_nested and (command[0] in ("KEYS", "DBSIZE") or "hash0" in str(command[1:2])):
-            continue
-        recent.append(command)
-        replies = [server(*command) for server in (ours, theirs)]
-        if command[0] == "EXEC" and all(isinstance(reply, list) for reply in replies) and len(replies[0]) == len(replies[1]):
-            results = [[canonical(inner, part, damaged) for (inner, damaged), part in zip(queued[1:], reply)] for reply in replies]
-        else:
-            results = [canonical(command, reply, is_damaged) for reply in replies]
-        if replies[1] == "QUEUED" or command[0] == "MULTI" and not queued:
-            queued.append((command, is_damaged))
-        if results[0] != results[1]:
-            differences += 1
-            print(f"{command}{queued[1:] if command[0] == 'EXEC' else ''}\n  Lockstep: {replies[0]!r:.400}\n  Valkey:   {replies[1]!r:.400}")
-            print("  after", [earlier for earlier in recent if set(earlier) & set(command[1:3]) & set(sum(KEYS.values(), []))][-5:-1])
-            for server in (ours, theirs):
-                server("DISCARD"), server("UNWATCH"), server("FLUSHALL")
-        if command[0] in ("EXEC", "DISCARD") or results[0] != results[1]:
-            queued = []
-    return differences
+class Comparison:
+    """Runs commands on both servers, and follows the transaction that they may have open."""
+
+    def __init__(self, ours, theirs, has_shards):
+        self.servers = [ours, theirs]
+        self.has_shards = has_shards
+        self.differences = []
+        # The commands of the open transaction, or None outside a transaction.
+        self.queued = None
+        self.recent = collections.deque(maxlen=2000)
+
+    def run(self, command):
+        if not self._is_comparable(command):
+            return
+        ours, theirs = (server(*command.words) for server in self.servers)
+        if not self._agree(command, ours, theirs):
+            self._report(command, ours, theirs)
+            self._reset()
+        elif command.name in ("EXEC", "DISCARD"):
+            self.queued = None
+        elif theirs == "QUEUED":
+            self.queued.append(command)
+        elif command.name == "MULTI" and self.queued is None:
+            self.queued = []
+        self.recent.append(command.words)
+
+    def _is_comparable(self, command):
+        is_in_transaction = self.queued is not None
+        if is_in_transaction and command.name == "HELLO":
+            return False
+        # With shards, a transaction or a script sees only the keys that it declares. One script reads "hash0" without that.
+        is_nested = is_in_transaction or command.name == "EVAL"
+        reads_undeclared_keys = command.name in ("KEYS", "DBSIZE") or "hash0" in str(command.words[1:2])
+        return not (self.has_shards and is_nested and reads_undeclared_keys)
+
+    def _agree(self, command, ours, theirs):
+        if command.name == "EXEC" and isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+            parts = zip(self.queued, ours, theirs, strict=True)
+            return all(canonical(inner, our) == canonical(inner, their) for inner, our, their in parts)
+        return canonical(command, ours) == canonical(command, theirs)
+
+    def _report(self, command, ours, theirs):
+        keys = ALL_KEYS.intersection(command.words[1:3])
+        earlier = [words for words in self.recent if keys.intersection(words)][-4:]
+        transaction = [inner.words for inner in self.queued or []] if command.name == "EXEC" else ""
+        self.differences.append(f"{command.words}{transaction}\n  Lockstep: {ours!r:.400}\n  Valkey:   {theirs!r:.400}\n  after {earlier}")
+
+    def _reset(self):
+        """Empties both servers, so that one difference does not cause others."""
+        self.queued = None
+        for server in self.servers:
+            for name in ["DISCARD", "UNWATCH", "FLUSHALL"]:
+                server(name)
 
 
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser()
-    for name, default in ("commands", 100_000), ("seed", 1), ("shards", 1):
-        parser.add_argument(f"--{name}", type=int, default=default)
-    options = parser.parse_args()
-    with Store("--shards", str(options.shards)) as store, valkey() as port:
-        found = compare(store.connect(1), Connection(port), Generator(options.seed), options.commands, options.shards > 1)
-    print(f"{options.commands} commands, {found} differences.")
-    sys.exit(1 if found else 0)
+@pytest.mark.parametrize(("shards", "count", "seed"), [(1, 50_000, 1), (4, 20_000, 2)], ids=["one_shard", "four_shards"])
+def test_the_store_and_valkey_give_the_same_replies(shards, count, seed, valkey, option):
+    shards = option("shards", shards)
+    generator = Generator(option("seed", seed))
+    with Store(f"--shards={shards}") as store:
+        comparison = Comparison(store.connect(1), valkey, has_shards=shards > 1)
+        for _ in range(option("commands", count)):
+            comparison.run(generator.command())
+    assert not comparison.differences, "\n".join(comparison.differences)

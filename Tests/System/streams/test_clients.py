@@ -1,17 +1,49 @@
-#!/usr/bin/env python3
 """Uses the Kafka port with confluent-kafka, kafka-python, aiokafka and kcat, with their default settings."""
 
 import asyncio
 import itertools
-import subprocess
 
 import aiokafka
 import confluent_kafka as confluent
 import kafka
-from brokers import Brokers
+import pytest
 from confluent_kafka import admin
 
+from harness.processes import run
+from harness.store import KafkaStore
+
 VALUES = [b"value %d " % number * 20 for number in range(100)]
+
+
+@pytest.fixture(scope="module", params=[None, "secret"], ids=["without_a_password", "with_a_password"])
+def store(request):
+    with KafkaStore(password=request.param) as store:
+        yield store
+
+
+def settings_of(store):
+    """Returns the settings of librdkafka, which confluent-kafka and kcat use."""
+    settings = {"bootstrap.servers": store.brokers[0]}
+    if store.password:
+        settings |= {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}
+        settings |= {"sasl.username": "default", "sasl.password": store.password}
+    return settings
+
+
+def keywords_of(store):
+    """Returns the arguments of kafka-python and aiokafka."""
+    keywords = {"bootstrap_servers": store.brokers[0]}
+    if store.password:
+        keywords |= {"security_protocol": "SASL_PLAINTEXT", "sasl_mechanism": "PLAIN"}
+        keywords |= {"sasl_plain_username": "default", "sasl_plain_password": store.password}
+    return keywords
+
+
+def kcat(store, line, records=()):
+    """Gives the records to kcat, and returns the records that it prints."""
+    options = [f"-X{name}={value}" for name, value in settings_of(store).items()]
+    output = run("kcat -q", *options, *line.split(), input=b"\n".join(records).decode())
+    return output.encode().splitlines()
 
 
 def error_of(call):
@@ -25,8 +57,10 @@ def result(futures):
     return next(iter(futures.values())).result(30)
 
 
-def with_confluent(settings):
-    tools, producer = admin.AdminClient(settings), confluent.Producer(settings)
+def test_confluent_kafka_produces_consumes_and_administers(store):
+    settings = settings_of(store)
+    tools = admin.AdminClient(settings)
+    producer = confluent.Producer(settings)
     result(tools.create_topics([admin.NewTopic("orders", 3, config={"retention.ms": "60000000"})]))
     assert error_of(lambda: result(tools.create_topics([admin.NewTopic("orders", 3)]))) == "TOPIC_ALREADY_EXISTS"
     for number, value in enumerate(VALUES):
@@ -54,22 +88,20 @@ def with_confluent(settings):
     assert error_of(lambda: transactional.init_transactions(30)) == "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 
 
-def with_codecs(address):
-    for codec in "gzip", "snappy", "lz4", "zstd":
-        producer = confluent.Producer({"bootstrap.servers": address, "compression.type": codec, "linger.ms": 1000})
-        for value in VALUES:
-            producer.produce(codec, value)
-        assert producer.flush(30) == 0
-        kcat(address, "-P", "-t", codec, "-z", codec, input=b"\n".join(VALUES))
-        assert kcat(address, "-C", "-t", codec, "-e").splitlines() == 2 * VALUES
+@pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
+def test_compressed_records_come_back(store, codec):
+    producer = confluent.Producer(settings_of(store) | {"compression.type": codec, "linger.ms": 1000})
+    for value in VALUES:
+        producer.produce(codec, value)
+    assert producer.flush(30) == 0
+    kcat(store, f"-P -t {codec} -z {codec}", VALUES)
+    assert kcat(store, f"-C -t {codec} -e") == 2 * VALUES
 
 
-def kcat(address, *arguments, input=b""):
-    return subprocess.run(["kcat", "-q", "-b", address, *arguments], input=input, stdout=subprocess.PIPE, check=True, timeout=60).stdout
-
-
-def with_kafka_python(settings):
-    tools, producer = kafka.KafkaAdminClient(**settings), kafka.KafkaProducer(**settings)
+def test_kafka_python_produces_consumes_and_administers(store):
+    settings = keywords_of(store)
+    tools = kafka.KafkaAdminClient(**settings)
+    producer = kafka.KafkaProducer(**settings)
     tools.create_topics([kafka.admin.NewTopic("plain", 2, 3)])
     assert [future.get(30).offset for future in [producer.send("plain", value, key=b"a") for value in VALUES]] == list(range(100))
     consumer = kafka.KafkaConsumer("plain", group_id="plain", auto_offset_reset="earliest", consumer_timeout_ms=30_000, **settings)
@@ -81,25 +113,12 @@ def with_kafka_python(settings):
     tools.close()
 
 
-async def with_aiokafka(settings):
-    async with aiokafka.AIOKafkaProducer(**settings) as producer:
-        await asyncio.gather(*[await producer.send("async", value) for value in VALUES])
-    async with aiokafka.AIOKafkaConsumer("async", group_id="async", auto_offset_reset="earliest", **settings) as consumer:
-        assert [(await asyncio.wait_for(consumer.getone(), 30)).value for _ in VALUES] == VALUES
+def test_aiokafka_produces_records_that_it_and_a_group_of_kcat_consume(store):
+    async def produce_and_consume(settings):
+        async with aiokafka.AIOKafkaProducer(**settings) as producer:
+            await asyncio.gather(*[await producer.send("async", value) for value in VALUES])
+        async with aiokafka.AIOKafkaConsumer("async", group_id="async", auto_offset_reset="earliest", **settings) as consumer:
+            return [(await asyncio.wait_for(consumer.getone(), 30)).value for _ in VALUES]
 
-
-for password in None, "secret":
-    with Brokers(password=password) as store:
-        address = store.addresses[0]
-        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "default", "sasl.password": password}
-        settings = {"bootstrap.servers": address} | (login if password else {})
-        with_confluent(settings)
-        keywords = {name.replace("sasl.user", "sasl.plain.user").replace("sasl.pass", "sasl.plain.pass").replace(".", "_"): value
-                    for name, value in settings.items()}
-        with_kafka_python(keywords)
-        asyncio.run(with_aiokafka(keywords))
-        options = [f"-X{name}={value}" for name, value in login.items() if password]
-        assert kcat(address, *options, "-G", "cat", "-Xauto.offset.reset=earliest", "-c", "100", "async").splitlines() == VALUES
-        if not password:
-            with_codecs(address)
-    print(f"All four clients work {'with' if password else 'without'} a password.")
+    assert asyncio.run(produce_and_consume(keywords_of(store))) == VALUES
+    assert kcat(store, "-G cat -Xauto.offset.reset=earliest -c 100 async") == VALUES

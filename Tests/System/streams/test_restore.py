@@ -2,66 +2,91 @@
 
 import asyncio
 import shutil
-import subprocess
 
 import aiokafka
-import confluent_kafka as kafka
-from brokers import Brokers, until
-from harness import LOCKSTEP
+import confluent_kafka as confluent
+
+from harness.processes import run_lockstep
+from harness.store import NODES, KafkaStore
+from harness.waiting import until
 
 
-def lockstep(line):
-    subprocess.run([LOCKSTEP, *line.split()], check=True, capture_output=True)
-
-
-def write(text, count):
+def write(producer, word, count):
     errors = []
     for number in range(count):
-        producer.produce("topic", f"{text} {number}", on_delivery=lambda error, _: errors.append(error))
+        producer.produce("topic", f"{word} {number}", on_delivery=lambda error, _: errors.append(error))
     producer.flush(90)
-    assert errors == [None] * count, errors
+    assert errors == [None] * count
 
 
-def read(text, count):
-    missing = {f"{text} {number}".encode() for number in range(count)}
-    asyncio_missing = set(missing)
-    until(lambda: missing.difference_update(record.value() for record in consumer.consume(100, 0.2)) or not missing, f"all {text} records are read")
-    consumer.commit(asynchronous=False)
-    while asyncio_missing:
-        asyncio_missing.discard(runner.run(asyncio.wait_for(asyncio_consumer.getone(), 90)).value)
-    runner.run(asyncio_consumer.commit())
+class Groups:
+    """A consumer of confluent-kafka and a consumer of aiokafka, each in a group of its own.
+
+    The consumer of aiokafka runs only during `read`. It commits by itself, also after its group has refused it.
+    """
+
+    def __init__(self, settings, runner):
+        self.runner = runner
+        self.confluent = confluent.Consumer(settings | {"group.id": "group", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+        self.confluent.subscribe(["topic"])
+        self.aiokafka = runner.run(self._start_aiokafka(settings["bootstrap.servers"].split(",")))
+
+    def read(self, word, count):
+        """Waits until both groups have read the records that `write` has written with these arguments."""
+        values = {f"{word} {number}".encode() for number in range(count)}
+        self._read_with_confluent(set(values))
+        self.runner.run(self._read_with_aiokafka(set(values)))
+
+    def close(self):
+        self.confluent.close()
+        self.runner.run(self.aiokafka.stop())
+
+    def _read_with_confluent(self, missing):
+        def has_read_all():
+            missing.difference_update(record.value() for record in self.confluent.consume(100, 0.2))
+            return not missing
+
+        until(has_read_all, lambda: f"the group reads {sorted(missing)}")
+        self.confluent.commit(asynchronous=False)
+
+    async def _start_aiokafka(self, brokers):
+        consumer = aiokafka.AIOKafkaConsumer("topic", bootstrap_servers=brokers, group_id="asyncio", auto_offset_reset="earliest")
+        await consumer.start()
+        return consumer
+
+    async def _read_with_aiokafka(self, missing):
+        while missing:
+            record = await asyncio.wait_for(self.aiokafka.getone(), 90)
+            missing.discard(record.value)
+        await self.aiokafka.commit()
 
 
-async def start_asyncio_consumer():
-    """This consumer runs only during `read`. It commits by itself, also after its group has refused it."""
-    consumer = aiokafka.AIOKafkaConsumer("topic", bootstrap_servers=store.addresses, group_id="asyncio", auto_offset_reset="earliest")
-    await consumer.start()
-    return consumer
-
-
-with Brokers() as store, asyncio.Runner() as runner:
-    settings = {"bootstrap.servers": ",".join(store.addresses), "log_level": 0}
-    producer = kafka.Producer(settings | {"enable.idempotence": True})
-    consumer = kafka.Consumer(settings | {"group.id": "group", "auto.offset.reset": "earliest", "enable.auto.commit": False})
-    write("old", 10)
-    consumer.subscribe(["topic"])
-    asyncio_consumer = runner.run(start_asyncio_consumer())
-    read("old", 10)
-    lockstep(f"log backup {store.folder}/0 --to {store.folder}/backup")
-    write("lost", 50)
-    read("lost", 50)
-    # The consumer fetches again only when new records have taken the offsets that it has passed.
-    consumer.pause(partitions := consumer.assignment())
-    store.kill(0, 1, 2)
-    for node in range(3):
-        shutil.rmtree(f"{store.folder}/{node}")
-    lockstep(f"log restore {store.folder}/backup --to {store.folder}/0 --cluster {store.cluster} --name node-0")
-    for node in 1, 2:
-        lockstep(f"log prepare {store.folder}/0 --name node-{node} --to {store.folder}/{node}")
+def restore(store, backup):
+    store.kill(*NODES)
+    for node in NODES:
+        shutil.rmtree(store.path(node))
+    run_lockstep(f"log restore {backup} --to {store.path(0)} --cluster {store.cluster} --name node-0")
+    for node in NODES[1:]:
+        run_lockstep(f"log prepare {store.path(0)} --name node-{node} --to {store.path(node)}")
     store.start_all()
-    write("new", 100)
-    consumer.resume(partitions)
-    read("new", 100)
-    consumer.close()
-    runner.run(asyncio_consumer.stop())
-print("The producer has gone on after the restore, and the groups have skipped no record.")
+
+
+def test_after_a_restore_the_producer_goes_on_and_the_groups_skip_no_record():
+    with KafkaStore() as store, asyncio.Runner() as runner:
+        settings = {"bootstrap.servers": ",".join(store.brokers), "log_level": 0}
+        producer = confluent.Producer(settings | {"enable.idempotence": True})
+        write(producer, "old", 10)
+        groups = Groups(settings, runner)
+        groups.read("old", 10)
+        run_lockstep(f"log backup {store.path(0)} --to {store.path('backup')}")
+        write(producer, "lost", 50)
+        groups.read("lost", 50)
+
+        # The consumer fetches again only when new records have taken the offsets that it has passed.
+        partitions = groups.confluent.assignment()
+        groups.confluent.pause(partitions)
+        restore(store, store.path("backup"))
+        write(producer, "new", 100)
+        groups.confluent.resume(partitions)
+        groups.read("new", 100)
+        groups.close()

@@ -1,0 +1,12 @@
+"""An application of Celery. A worker gets the address of the store in STORE_URL."""
+
+import os
+
+import celery
+
+app = celery.Celery("squares", broker=os.environ.get("STORE_URL"), backend=os.environ.get("STORE_URL"))
+
+
+@app.task(name="square")
+def square(number):
+    return number * number
