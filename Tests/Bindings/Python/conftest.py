@@ -1,8 +1,6 @@
 """The clusters and processes of the tests. `lockstep-lab` must be on the path, or beside the library."""
 
-import contextlib
 import importlib.util
-import os
 import shutil
 import subprocess
 import sys
@@ -13,17 +11,16 @@ import lockstep
 import pytest
 from lockstep._library import binary
 
+from harness import processes as harness
+
 COMMAND = [sys.executable, "-m", "lockstep"]
 
 
-class Processes(contextlib.ExitStack):
-    """Child processes, which are killed at the end."""
+class Processes(harness.Processes):
+    """Child processes, which are killed at the end. Keyword arguments are variables of their environment."""
 
     def start(self, command, **variables):
-        process = subprocess.Popen(command, env=os.environ | variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
+        return super().start(command, variables)
 
     def python(self, source, *arguments, **variables):
         return self.start([sys.executable, "-u", "-c", textwrap.dedent(source), *map(str, arguments)], **variables)

@@ -20,6 +20,8 @@ import pytest
 from conftest import COMMAND, Processes
 from lockstep._library import binary
 
+from harness.ports import free_ports
+
 APP = """
 import dataclasses, os, time
 import lockstep
@@ -61,23 +63,13 @@ def app(order: str, value: bytes = None):
 """
 
 
-def free_port():
-    """Returns a port that is free, as is the next one, and that the kernel does not give to other sockets."""
-    while True:
-        port = 10_000 + int.from_bytes(os.urandom(2)) % 20_000
-        try:
-            with socket.create_server(("127.0.0.1", port)), socket.create_server(("127.0.0.1", port + 1)):
-                return port
-        except OSError:
-            pass
-
-
 class Served:
     """A running `lockstep serve`."""
 
     def __init__(self, processes, folder, source, *options, **variables):
         (folder / "app.py").write_text(textwrap.dedent(source))
-        self.port = free_port()
+        # The next port is the monitoring port.
+        self.port, _ = free_ports(2)
         self.cluster = variables.get("LOCKSTEP_CLUSTER", f"serve-{self.port}")
         self.process = processes.start([*COMMAND, "serve", folder / "app.py", f"--port={self.port}", *options], **variables)
         assert "runs in the cluster" in self.process.stdout.readline()
@@ -398,7 +390,7 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
 
 def test_three_hosts_serve_again_after_two_of_their_members_have_restarted_at_once(processes, tmp_path):
     source = "import lockstep\nsame = lockstep.stage(name='s')(lambda x: x)\napp = lockstep.pipeline(name='app')(lambda x: same(x))"
-    seeds = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+    seeds = [f"127.0.0.1:{free_ports(2)[0]}" for _ in range(3)]
 
     def start(number):
         (folder := tmp_path / str(number)).mkdir()
@@ -436,7 +428,7 @@ def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, 
 def test_the_command_without_the_wheel_reads_the_settings_file_and_ends_at_a_signal(processes, tmp_path, name):
     (tmp_path / "app.py").write_text(APP)
     (tmp_path / "settings").write_text(f"# A comment.\nLOCKSTEP_CLUSTER = '{name}'\n")
-    command = [binary("lockstep"), "serve", tmp_path / "app.py", f"--port={free_port()}", "--timeout=5s"]
+    command = [binary("lockstep"), "serve", tmp_path / "app.py", f"--port={free_ports(2)[0]}", "--timeout=5s"]
     process = processes.start(command, LOCKSTEP_SETTINGS_FILE=f"{tmp_path}/settings", PATH=os.path.dirname(sys.executable))
     assert f'runs in the cluster "{name}"' in process.stdout.readline()
     process.terminate()
@@ -492,5 +484,5 @@ def test_forks_read_a_file_from_their_own_positions(processes, tmp_path):
 )
 def test_the_command_ends_with_the_cause_if_it_cannot_start(tmp_path, source, options, text, code):
     (tmp_path / "app.py").write_text(source)
-    ended = subprocess.run([*COMMAND, "serve", tmp_path / "app.py", f"--port={free_port()}", *options], capture_output=True, text=True)
+    ended = subprocess.run([*COMMAND, "serve", tmp_path / "app.py", f"--port={free_ports(2)[0]}", *options], capture_output=True, text=True)
     assert ended.returncode == code and text in ended.stderr

@@ -111,8 +111,9 @@ def _outline(options: argparse.Namespace) -> tuple[str, list[Outline], sources.S
 
 
 def _listen(options: argparse.Namespace, token: str | None) -> socket.socket:
-    if not importlib.util.find_spec("aiohttp"):
-        raise _Failure("HTTP needs the package aiohttp. Run `pip install aiohttp`, or pass --no-http.")
+    for package in ("aiohttp", "pydantic"):
+        if not importlib.util.find_spec(package):
+            raise _Failure(f"HTTP needs the package {package}. Run `pip install aiohttp pydantic`, or pass --no-http.")
     try:
         family, *_, address = socket.getaddrinfo(options.bind, options.port, type=socket.SOCK_STREAM)[0]
         if not token and not ipaddress.ip_address(address[0]).is_loopback:

@@ -1,30 +1,45 @@
-"""The arguments of a pipeline from JSON or from a form, converted as the annotations of its parameters say."""
+"""The arguments of a pipeline from JSON or from a form, which pydantic checks and converts as the annotations of the parameters say.
+
+Each annotation is first translated to a type of pydantic. Given the annotation itself, pydantic would also build dataclasses and refuse
+arrays, whereas a stage gets the plain value for both.
+"""
 
 from __future__ import annotations
 
 import base64
 import collections
+import functools
 import inspect
 import json
+import operator
 import types
 import typing
-from collections.abc import Collection, Iterable, Mapping, MutableMapping, MutableSequence, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Mapping, MutableMapping, MutableSequence, Sequence
+from typing import Annotated, Any
+
+import pydantic
+from pydantic import AfterValidator, BeforeValidator, Field, PlainValidator, Strict, Tag, WrapValidator
 
 from ..pipelines import Pipeline
 
-# The types that a value of JSON may have for each annotation.
-_SCALARS: dict[Any, tuple[type, ...]] = {
-    str: (str,),
-    bytes: (str,),
-    int: (int,),
-    float: (int, float),
-    bool: (bool,),
-    types.NoneType: (types.NoneType,),
-}
 _LISTS = (list, Sequence, MutableSequence, Collection, Iterable)
 _COLLECTIONS = (*_LISTS, tuple, set, frozenset)
 _MAPPINGS = (dict, Mapping, MutableMapping)
+# Pydantic puts this label into the location of an error within a union.
+_ALTERNATIVE = Tag("an alternative")
+# Without this, a large body could cause millions of errors.
+_FAIL_FAST = Field(fail_fast=True)
+_JSON_SCALARS: dict[Any, Any] = {
+    str: pydantic.StrictStr,
+    bytes: Annotated[pydantic.StrictStr, AfterValidator(lambda text: base64.b64decode(text, validate=True))],
+    int: pydantic.StrictInt,
+    # A whole number stays an `int`, as it would in a call from Python.
+    float: Annotated[pydantic.StrictFloat, _ALTERNATIVE] | Annotated[pydantic.StrictInt, _ALTERNATIVE],
+    bool: pydantic.StrictBool,
+    types.NoneType: None,
+}
+
+_Translation = Callable[[Any], Any]
 
 
 class Parameters:
@@ -33,16 +48,29 @@ class Parameters:
     def __init__(self, pipeline: Pipeline[...]) -> None:
         scope = getattr(inspect.unwrap(pipeline.function), "__globals__", {})
         self.annotations = {name: _annotation(parameter, scope) for name, parameter in pipeline.signature.parameters.items()}
+        self._json = {name: pydantic.TypeAdapter(_json_type(annotation)) for name, annotation in self.annotations.items()}
+        self._form = {name: pydantic.TypeAdapter(_form_type(annotation)) for name, annotation in self.annotations.items()}
 
     def from_json(self, body: bytes) -> dict[str, Any]:
         fields = _parse(body)
         if not isinstance(fields, dict):
             raise TypeError("the JSON must be an object with a key for each parameter")
-        return {name: _from_json(name, value, self.annotations.get(name, Any)) for name, value in fields.items()}
+        return {name: _validate(name, value, self._json) for name, value in fields.items()}
 
     def from_form(self, fields: Mapping[str, list[str | bytes]]) -> dict[str, Any]:
         """`fields` has all texts and files that the form has under each name."""
-        return {name: _from_form(name, values, self.annotations.get(name, Any)) for name, values in fields.items()}
+        return {name: _validate(name, values, self._form) for name, values in fields.items()}
+
+
+def _validate(name: str, value: Any, adapters: Mapping[str, pydantic.TypeAdapter[Any]]) -> Any:
+    if name not in adapters:
+        raise TypeError(f'"{name}" is not a parameter')
+    try:
+        return adapters[name].validate_python(value)
+    except pydantic.ValidationError as error:
+        first = error.errors()[0]
+        location = "".join(f"[{step!r}]" for step in first["loc"] if step != _ALTERNATIVE.tag)
+        raise ValueError(f'"{name}{location}": {first["msg"].removeprefix("Value error, ")}') from None
 
 
 def _annotation(parameter: inspect.Parameter, scope: dict[str, Any]) -> Any:
@@ -57,12 +85,104 @@ def _annotation(parameter: inspect.Parameter, scope: dict[str, Any]) -> Any:
 
 
 def _parts(annotation: Any) -> tuple[Any, tuple[Any, ...]]:
-    """Returns `(list, (int,))` for `list[int]`, and for an alias or a `NewType` of it."""
-    for attribute in ("__value__", "__supertype__"):
-        if hasattr(annotation, attribute):
-            return _parts(getattr(annotation, attribute))
+    """Returns `(list, (int,))` for `list[int]`, and for a `NewType` of it."""
+    if hasattr(annotation, "__supertype__"):
+        return _parts(annotation.__supertype__)
     origin = typing.get_origin(annotation) or annotation
     return types.UnionType if origin is typing.Union else origin, typing.get_args(annotation)
+
+
+def _json_type(annotation: Any) -> Any:
+    """Returns the type that validates a value of JSON."""
+    origin, arguments = _parts(annotation)
+    if hasattr(origin, "__value__"):
+        return _alias(origin, _json_type)
+    if origin is types.UnionType:
+        # For `bytes | str`, a text stays a text although it may look like Base64.
+        unchanged = [Annotated[kind, Strict()] for kind in (str, list, dict) if kind in arguments]
+        return _first_fit([*unchanged, *map(_json_type, arguments)])
+    if origin is typing.Literal:
+        return typing.Literal[arguments]
+    if origin in _COLLECTIONS:
+        return _collection(origin, arguments, _json_type)
+    if origin in _MAPPINGS:
+        return _mapping(*arguments) if arguments else dict
+    return _JSON_SCALARS.get(origin, Any)
+
+
+def _form_type(annotation: Any) -> Any:
+    """Returns the type that validates the list of all fields with one name."""
+    origin, arguments = _parts(annotation)
+    if hasattr(origin, "__value__"):
+        return _alias(origin, _form_type)
+    if origin is types.UnionType:
+        # For `bytes | str`, a text stays a text and a file stays bytes.
+        unchanged = [Annotated[kind, Strict(), BeforeValidator(_only_field)] for kind in (str, bytes) if kind in arguments]
+        return _first_fit([*unchanged, *map(_form_type, arguments)])
+    if origin in _COLLECTIONS:
+        return Annotated[_collection(origin, arguments, _form_type), BeforeValidator(lambda fields: [[field] for field in fields])]
+    return Annotated[_field_type(annotation), BeforeValidator(_only_field)]
+
+
+def _field_type(annotation: Any) -> Any:
+    """Returns the type that validates one text or one file of a form."""
+    origin, arguments = _parts(annotation)
+    if origin in (str, bytes):
+        return origin
+    if origin is typing.Literal:
+        choices = {str(choice): choice for choice in reversed(arguments)}
+        return Annotated[_json_type(annotation), BeforeValidator(lambda field: choices.get(field, field))]
+    if origin in _JSON_SCALARS or origin in _MAPPINGS:
+        return Annotated[_json_type(annotation), BeforeValidator(_parse_field)]
+    return Any
+
+
+def _alias(alias: Any, translate: _Translation) -> Any:
+    """Translates the alias of a `type` statement at its first use, because the alias may contain itself."""
+    adapter = functools.cache(lambda: pydantic.TypeAdapter(translate(alias.__value__)))
+    return Annotated[Any, PlainValidator(lambda value: adapter().validate_python(value))]
+
+
+def _first_fit(alternatives: list[Any]) -> Any:
+    labelled: list[Any] = [Annotated[alternative, _ALTERNATIVE] for alternative in alternatives]
+    union = functools.reduce(operator.or_, labelled)
+    # A union of equal alternatives is no union.
+    return Annotated[union, Field(union_mode="left_to_right")] if len(set(labelled)) > 1 else union
+
+
+def _collection(origin: Any, arguments: tuple[Any, ...], translate: _Translation) -> Any:
+    has_fixed_length = origin is tuple and arguments and arguments[-1] is not ...
+    if has_fixed_length:
+        return types.GenericAlias(tuple, tuple(map(translate, arguments)))
+    element = translate(arguments[0] if arguments else Any)
+    if origin is tuple:
+        return Annotated[types.GenericAlias(tuple, (element, ...)), _FAIL_FAST]
+    return Annotated[types.GenericAlias(list if origin in _LISTS else origin, element), _FAIL_FAST]
+
+
+def _mapping(key: Any, value: Any) -> Any:
+    def keep_all_entries(entries: Any, validate: pydantic.ValidatorFunctionWrapHandler) -> Any:
+        converted = validate(entries)
+        if len(converted) != len(entries):
+            raise ValueError("two keys have the same meaning")
+        return converted
+
+    # A key in JSON is always a text, like a field of a form.
+    key_type: Any = Annotated[_form_type(key), BeforeValidator(lambda text: [text])]
+    return Annotated[types.GenericAlias(dict, (key_type, _json_type(value))), _FAIL_FAST, WrapValidator(keep_all_entries)]
+
+
+def _only_field(fields: list[str | bytes]) -> str | bytes:
+    if len(fields) > 1:
+        raise ValueError(f"the form has this name {len(fields)} times, and the parameter is not annotated as a list")
+    return fields[0]
+
+
+def _parse_field(field: str | bytes) -> Any:
+    try:
+        return _parse(field)
+    except json.JSONDecodeError:
+        raise ValueError("the field must be written as in JSON") from None
 
 
 def _parse(text: str | bytes) -> Any:
@@ -73,72 +193,3 @@ def _parse(text: str | bytes) -> Any:
         return fields
 
     return json.loads(text, object_pairs_hook=unique)
-
-
-def _first_fit(convert: Any, name: str, value: Any, alternatives: Iterable[Any]) -> Any:
-    errors = []
-    for alternative in alternatives:
-        try:
-            return convert(name, value, alternative)
-        except (TypeError, ValueError) as error:
-            errors.append(error)
-    raise errors[0]
-
-
-def _collection(convert: Any, name: str, values: list[Any], annotation: Any) -> Any:
-    origin, arguments = _parts(annotation)
-    has_fixed_length = origin is tuple and arguments and arguments[-1] is not ...
-    kinds = arguments if has_fixed_length else (arguments[:1] or (Any,)) * len(values)
-    if len(kinds) != len(values):
-        raise TypeError(f'"{name}" must have {len(kinds)} elements, and has {len(values)}')
-    elements = [convert(f"{name}[{index}]", value, kinds[index]) for index, value in enumerate(values)]
-    return elements if origin in _LISTS else origin(elements)
-
-
-def _from_json(name: str, value: Any, annotation: Any) -> Any:
-    if type(value) is annotation:
-        return value
-    origin, arguments = _parts(annotation)
-    if origin is types.UnionType:
-        # For `bytes | str`, a text stays a text although it may look like Base64.
-        return value if type(value) in arguments else _first_fit(_from_json, name, value, arguments)
-    if origin is typing.Literal and value not in arguments:
-        raise ValueError(f'"{name}" must be one of {list(arguments)}')
-    expected = (list,) if origin in _COLLECTIONS else (dict,) if origin in _MAPPINGS else _SCALARS.get(origin)
-    if expected and type(value) not in expected:
-        raise TypeError(f'"{name}" must be of the type {origin.__name__}, and is of the type {type(value).__name__}')
-    if origin in _LISTS and arguments == (float,) and set(map(type, value)) <= {int, float}:
-        # This is many times faster for a long vector.
-        return value
-    if origin in _COLLECTIONS:
-        return _collection(_from_json, name, value, annotation)
-    if origin in _MAPPINGS and arguments:
-        keys = [_from_form(f"a key of {name}", [key], arguments[0]) for key in value]
-        if len(set(keys)) != len(keys):
-            raise ValueError(f'"{name}" has two keys with the same meaning')
-        return {key: _from_json(f"{name}[{key!r}]", entry, arguments[1]) for key, entry in zip(keys, value.values(), strict=True)}
-    return base64.b64decode(value, validate=True) if origin is bytes else value
-
-
-def _from_form(name: str, fields: list[str | bytes], annotation: Any) -> Any:
-    origin, arguments = _parts(annotation)
-    if origin is types.UnionType:
-        fits_as_it_is = len(fields) == 1 and type(fields[0]) in arguments
-        return fields[0] if fits_as_it_is else _first_fit(_from_form, name, fields, arguments)
-    if origin in _COLLECTIONS:
-        return _collection(_from_form, name, [[field] for field in fields], annotation)
-    if len(fields) > 1:
-        raise TypeError(f'the form has "{name}" {len(fields)} times, and that parameter is not annotated as a list')
-    field = fields[0]
-    if origin is bytes:
-        return field.encode() if isinstance(field, str) else field
-    if origin is str:
-        return field if isinstance(field, str) else field.decode()
-    if origin is typing.Literal:
-        return _from_json(name, next((each for each in arguments if str(each) == field), field), annotation)
-    if origin in _SCALARS or origin in _MAPPINGS:
-        try:
-            return _from_json(name, _parse(field), annotation)
-        except json.JSONDecodeError:
-            raise ValueError(f'"{name}" must be of the type {origin.__name__}, written as in JSON') from None
-    return field
