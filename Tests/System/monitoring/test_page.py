@@ -48,7 +48,7 @@ def port():
 def status(port, processes, tmp_path):
     """The first status of a running demo in which updates have run."""
     # One caller a member leaves the browser some time on two cores.
-    demo = [built("lockstep-demo"), "--plain", "--seconds=300", "--callers=1", f"--monitoring={port}"]
+    demo = [built("lockstep-demo"), "--plain", "--seconds", "300", "--callers", "1", "--monitoring", port]
     processes.start(demo, log=tmp_path / "demo.log", start_new_session=True)
     return wait_for(lambda: working_status(port), "status.json shows updates")
 
