@@ -393,6 +393,9 @@ let package = Package(
             "Services/LockstepPipelinesTests",
             ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting", .logging]),
         .tests(
+            "Operations/LockstepCertificatesTests", ["Lockstep", "LockstepCertificates", "LockstepNetwork", .logging],
+            exclude: ["Fixtures"]),
+        .tests(
             "Operations/LockstepMirrorTests",
             [
                 "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepProcesses",
