@@ -16,7 +16,6 @@
 #include "lockstep_memory.h"
 #include "lockstep_process.h"
 #include "lockstep_rdmacm.h"
-#include "lockstep_signature.h"
 #include "lockstep_simulation.h"
 #include "lockstep_socket.h"
 #include "lockstep_task.h"

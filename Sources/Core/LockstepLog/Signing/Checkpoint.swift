@@ -1,5 +1,3 @@
-import CLockstep
-
 /// The contents of a signed note: the SHA-256 chain of a group's history at one position. `docs/internals/log-format.md` has the text.
 package struct Checkpoint: Sendable {
     let group: String
@@ -21,7 +19,7 @@ package struct Checkpoint: Sendable {
     }
 
     /// Extends the chain over the entries up to an index.
-    mutating func advance(to index: UInt64, in reader: HistoryReader) throws {
+    mutating func advance(to index: UInt64, in reader: HistoryReader, using algorithms: SigningAlgorithms) throws {
         try reader.forEachRecord(from: position.index, to: index) { record in
             guard record.start == position else {
                 throw SignatureError("The entries behind version \(position.version) do not continue it.")
@@ -31,10 +29,8 @@ package struct Checkpoint: Sendable {
                     next.term.littleEndian, next.version.littleEndian, next.time.littleEndian,
                     UInt64(entry.kind.rawValue).littleEndian, UInt64(entry.sender).littleEndian, entry.time.littleEndian
                 )
-                withUnsafeBytes(of: words) {
-                    lockstep_sha256(
-                        &chain, 32, $0.baseAddress, $0.count, entry.payload.baseAddress, entry.payload.count)
-                }
+                let prefix = withUnsafeBytes(of: words) { chain + $0 }
+                chain = algorithms.hash(prefix, entry.payload)
                 position = next
             }
         }
@@ -60,7 +56,7 @@ extension Checkpoint {
             default: break
             }
         }
-        guard text == signed, chain.count == 32 else {
+        guard text == signed, chain.count == SigningAlgorithms.hashBytes else {
             throw SignatureError("The note at version \(position.version) is that of another group or position.")
         }
     }
@@ -74,11 +70,15 @@ package struct SignedHead: Sendable, Hashable, Codable {
 
 extension HistoryReader {
     /// Returns the SHA-256 chain over the frames of layers, continued from the hash of the layers below them.
-    func hash(of layers: [Snapshot.Layer], after below: [UInt8]? = nil) throws(LogError) -> [UInt8] {
-        var hash = below ?? [UInt8](repeating: 0, count: 32)
+    func hash(of layers: [Snapshot.Layer], after below: [UInt8]? = nil, using algorithms: SigningAlgorithms)
+        throws(LogError) -> [UInt8]
+    {
+        var hash = below ?? [UInt8](repeating: 0, count: SigningAlgorithms.hashBytes)
         for layer in layers {
             var frames = try open(layer)
-            while let frame = try frames.next() { lockstep_sha256(&hash, 32, nil, 0, frame, frame.count) }
+            while let frame = try frames.next() {
+                hash = frame.withUnsafeBytes { algorithms.hash(hash, $0) }
+            }
         }
         return hash
     }
@@ -88,7 +88,9 @@ extension HistoryReader {
     /// - Returns: The contents of the head's note.
     /// - Throws: ``SignatureError``, or ``LogError``.
     @discardableResult
-    package func verifySignatures(of group: String, with keys: [VerifierKey], from index: UInt64 = 0) throws
+    package func verifySignatures(
+        of group: String, with keys: [VerifierKey], from index: UInt64 = 0, using algorithms: SigningAlgorithms
+    ) throws
         -> Checkpoint
     {
         guard let head = history.signedHead, !history.snapshots.isEmpty else {
@@ -102,7 +104,7 @@ extension HistoryReader {
             }
             guard let last else { return signed }
             var found = last
-            try found.advance(to: position.index, in: self)
+            try found.advance(to: position.index, in: self, using: algorithms)
             guard found.position == position, found.chain == signed.chain else {
                 throw SignatureError(
                     "The entries between versions \(last.position.version) and \(position.version) are not those that were signed."
@@ -111,7 +113,8 @@ extension HistoryReader {
             return signed
         }
         for snapshot in history.snapshots where snapshot.position.index >= index {
-            last = try check(snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot.layers))
+            last = try check(
+                snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot.layers, using: algorithms))
         }
         return try check(head.note, at: head.position, snapshot: nil)
     }

@@ -6,6 +6,8 @@ package struct HistorySigner: Sendable {
     private let trusted: [VerifierKey]
     private var unattested: [ClosedRange<UInt64>] = []
 
+    private var algorithms: SigningAlgorithms { key.verifier.algorithms }
+
     private static let unattestedMax = 64
 
     /// Notes for a history. They must become durable in the same change as the snapshot or the truncation that they are for.
@@ -34,9 +36,9 @@ package struct HistorySigner: Sendable {
         } else if adoptsUnsigned, reader.history.signedHead == nil || last.note == nil {
             return try adopt(&reader)
         }
-        let head = try reader.verifySignatures(of: group, with: trusted, from: last.position.index)
+        let head = try reader.verifySignatures(of: group, with: trusted, from: last.position.index, using: algorithms)
         var end = head
-        try end.advance(to: .max, in: reader)
+        try end.advance(to: .max, in: reader, using: algorithms)
         if end.position.version > head.position.version { disclaim(head.position.version + 1...end.position.version) }
     }
 
@@ -64,7 +66,7 @@ package struct HistorySigner: Sendable {
 
     /// Signs a snapshot with which a history begins. The chain begins with the snapshot's hash.
     package func sign(first snapshot: Snapshot, in reader: HistoryReader) throws -> Notes {
-        let hash = try reader.hash(of: snapshot.layers)
+        let hash = try reader.hash(of: snapshot.layers, using: algorithms)
         return try notes(Checkpoint(group: group, position: snapshot.position, chain: hash), snapshot: hash)
     }
 
@@ -74,8 +76,8 @@ package struct HistorySigner: Sendable {
         let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() }
         // Without a valid note of the lower layers, all layers are hashed again.
         let below = base.flatMap { try? open($0.note, at: $0.position).snapshot }
-        return try notes(
-            checkpoint, snapshot: reader.hash(of: below == nil ? snapshot.layers : [snapshot.top], after: below))
+        let layers = below == nil ? snapshot.layers : [snapshot.top]
+        return try notes(checkpoint, snapshot: reader.hash(of: layers, after: below, using: algorithms))
     }
 
     /// Signs the entries up to an index; nil if the history begins later.
@@ -89,10 +91,10 @@ package struct HistorySigner: Sendable {
             checkpoint = try open(head.note, at: head.position)
         } else {
             guard let base = reader.history.snapshots.last(where: { $0.position.index <= index }) else { return nil }
-            try reader.verifySignatures(of: group, with: trusted, from: base.position.index)
+            try reader.verifySignatures(of: group, with: trusted, from: base.position.index, using: algorithms)
             checkpoint = try open(base.note, at: base.position)
         }
-        try checkpoint.advance(to: index, in: reader)
+        try checkpoint.advance(to: index, in: reader, using: algorithms)
         return checkpoint
     }
 

@@ -1,15 +1,12 @@
-import CLockstep
+import FoundationEssentials
 
-// Signed notes and their keys, as https://c2sp.org/signed-note specifies them. Creating a key loads libcrypto.
+// Signed notes and their keys, as https://c2sp.org/signed-note specifies them.
 
 /// The reason why a key cannot be used, or a history does not match its signatures.
 package struct SignatureError: Error, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
-
-    fileprivate static let unavailable = Self(
-        "Signed history needs Ed25519 from libcrypto (OpenSSL 1.1.1 or 3). Install it: `apt install openssl`.")
 }
 
 /// A named, public Ed25519 key.
@@ -17,33 +14,39 @@ package struct VerifierKey: Sendable {
     package let name: String
     fileprivate let id: [UInt8]
     private let key: [UInt8]
+    let algorithms: SigningAlgorithms
 
+    /// The byte before a key that names its algorithm.
     private static let ed25519: UInt8 = 1
+    /// The size of a key's ID, which is the start of a hash of the key and its name.
+    private static let idBytes = 4
 
-    fileprivate init(name: String, key: [UInt8]) {
-        var hash = [UInt8](repeating: 0, count: 32)
-        let header = Array("\(name)\n".utf8) + [Self.ed25519]
-        lockstep_sha256(&hash, 0, header, header.count, key, key.count)
+    fileprivate init(name: String, key: [UInt8], using algorithms: SigningAlgorithms) {
+        let hash = key.withUnsafeBytes { algorithms.hash(Array("\(name)\n".utf8) + [Self.ed25519], $0) }
         self.name = name
-        id = Array(hash.prefix(4))
+        id = Array(hash.prefix(Self.idBytes))
         self.key = key
+        self.algorithms = algorithms
     }
 
     /// Reads `name+id+key`.
-    package init(_ text: String) throws(SignatureError) {
+    package init(_ text: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
         let text = text.filter { !$0.isWhitespace }
-        guard let key = try Self.parse(text[...]).map({ Self(name: $0.name, key: $0.key) }), key.text == text else {
-            // The text is not repeated, since it may be a private key.
-            throw SignatureError("A public key is malformed. Use the line in a .pub file of `lockstep log keygen`.")
-        }
-        self = key
+        // The error does not repeat the text, since the text may be a private key.
+        let malformed = SignatureError(
+            "A public key is malformed. Use the line in a .pub file of `lockstep log keygen`.")
+        guard let (name, key) = Self.parse(text[...]) else { throw malformed }
+        self.init(name: name, key: key, using: algorithms)
+        // Writing the key anew checks its ID and its algorithm.
+        guard self.text == text else { throw malformed }
     }
 
-    fileprivate static func parse(_ text: Substring) throws(SignatureError) -> (name: String, key: [UInt8])? {
-        guard lockstep_signature_load() == 0 else { throw .unavailable }
+    fileprivate static func parse(_ text: Substring) -> (name: String, key: [UInt8])? {
         let parts = text.split(separator: "+", maxSplits: 2)
-        guard parts.count == 3, let bytes = [UInt8](base64: parts[2]), bytes.count == 33 else { return nil }
-        return (String(parts[0]), Array(bytes.dropFirst()))
+        guard parts.count == 3, let key = [UInt8](base64: parts[2])?.dropFirst(),
+            key.count == SigningAlgorithms.keyBytes
+        else { return nil }
+        return (String(parts[0]), Array(key))
     }
 
     package var text: String { text(of: key) }
@@ -60,8 +63,7 @@ package struct VerifierKey: Sendable {
             [UInt8](base64: $0.dropFirst(prefix.count))
         }
         guard let signature = signatures.first(where: { $0.starts(with: id) })?.dropFirst(id.count),
-            signature.count == 64,
-            lockstep_ed25519_verify(key, text, text.utf8.count, Array(signature)) == 0
+            algorithms.verify(Array(signature), Array(text.utf8), key)
         else { return nil }
         return text
     }
@@ -74,31 +76,41 @@ package struct SignerKey: Sendable {
 
     private static let prefix = "PRIVATE+KEY+"
 
-    /// Creates a key, by default a random one. The name has neither spaces nor plus signs.
-    package init(name: String, seed: [UInt8] = (0..<32).map { _ in .random(in: .min ... .max) }) throws(SignatureError)
-    {
-        var key = [UInt8](repeating: 0, count: 32)
-        guard lockstep_signature_load() == 0, lockstep_ed25519_public_key(seed, &key) == 0 else { throw .unavailable }
-        verifier = VerifierKey(name: name, key: key)
-        self.seed = seed
+    /// Creates a random key. The name has neither spaces nor plus signs.
+    package init(name: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
+        let seed = (0..<SigningAlgorithms.keyBytes).map { _ in UInt8.random(in: .min ... .max) }
+        try self.init(name: name, seed: seed, using: algorithms)
     }
 
     /// Reads `PRIVATE+KEY+name+id+key`.
-    package init(_ text: String) throws(SignatureError) {
+    package init(_ text: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
         let text = text.filter { !$0.isWhitespace }
-        guard let (name, seed) = try VerifierKey.parse(text.dropFirst(Self.prefix.count)),
-            case let key = try Self(name: name, seed: seed), key.text == text
-        else { throw SignatureError("The private key is malformed. Use a .key file of `lockstep log keygen`.") }
-        self = key
+        let malformed = SignatureError("The private key is malformed. Use a .key file of `lockstep log keygen`.")
+        guard let (name, seed) = VerifierKey.parse(text.dropFirst(Self.prefix.count)) else { throw malformed }
+        try self.init(name: name, seed: seed, using: algorithms)
+        // Writing the key anew checks its prefix, its ID and its algorithm.
+        guard self.text == text else { throw malformed }
+    }
+
+    private init(name: String, seed: [UInt8], using algorithms: SigningAlgorithms) throws(SignatureError) {
+        do {
+            verifier = VerifierKey(name: name, key: try algorithms.publicKey(seed), using: algorithms)
+        } catch {
+            throw SignatureError("The private key \"\(name)\" cannot be used: \(error).")
+        }
+        self.seed = seed
     }
 
     package var text: String { Self.prefix + verifier.text(of: seed) }
 
     /// Returns the note for a text that ends with a newline.
     package func sign(_ text: String) throws(SignatureError) -> String {
-        var signature = [UInt8](repeating: 0, count: 64)
-        guard lockstep_ed25519_sign(seed, text, text.utf8.count, &signature) == 0 else { throw .unavailable }
-        return "\(text)\n— \(verifier.name) \((verifier.id + signature).base64)\n"
+        do {
+            let signature = try verifier.algorithms.sign(Array(text.utf8), seed)
+            return "\(text)\n— \(verifier.name) \((verifier.id + signature).base64)\n"
+        } catch {
+            throw SignatureError("The private key \"\(verifier.name)\" cannot sign: \(error).")
+        }
     }
 }
 
@@ -106,17 +118,11 @@ extension [UInt8] {
     /// Two hexadecimal digits for each byte.
     package var hexDigits: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 
-    var base64: String {
-        var text = [UInt8](repeating: 0, count: 2 * count + 4)
-        let length = lockstep_base64_encode(self, Int32(count), &text)
-        return String(decoding: text.prefix(Int(length)), as: UTF8.self)
-    }
+    var base64: String { Data(self).base64EncodedString() }
 
+    /// Decodes a text; nil unless the text is exactly what ``base64`` writes, so that a note has one spelling only.
     init?(base64 text: Substring) {
-        var bytes = [UInt8](repeating: 0, count: text.utf8.count)
-        let count = lockstep_base64_decode(Array(text.utf8), Int32(clamping: text.utf8.count), &bytes)
-        guard count >= 0 else { return nil }
-        self = bytes.prefix(Int(count)).dropLast(text.count { $0 == "=" }).map(\.self)
-        guard base64 == text else { return nil }
+        guard let data = Data(base64Encoded: String(text)), data.base64EncodedString() == text else { return nil }
+        self.init(data)
     }
 }
