@@ -215,7 +215,8 @@ let package = Package(
             ], isSimulated: true),
         .swift(
             "Core/LockstepControl",
-            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", .deque, .logging], isSimulated: true),
+            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", .crypto, .deque, .logging],
+            isSimulated: true),
         .swift(
             "Core/LockstepNetwork",
             ["CLockstep", "LockstepControl", "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS]),
@@ -223,7 +224,7 @@ let package = Package(
             "Core/Lockstep",
             [
                 "CLockstep", "LockstepControl", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepNetwork",
-                "LockstepProtocol", .deque, .logging,
+                "LockstepProtocol", .crypto, .deque, .logging,
             ], isSimulated: true),
 
         // Libraries: what programs build from replicated actors.

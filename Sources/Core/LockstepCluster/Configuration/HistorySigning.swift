@@ -1,7 +1,7 @@
 /// The keys with which a node signs the history of a durable group: about once a second, at each snapshot, and when it leaves.
 ///
 /// `lockstep log verify --keys` checks a data directory with the public keys alone. A node refuses to host a group whose last
-/// snapshot, or the entries after it, differ from their signatures. Signing needs the system's libcrypto.
+/// snapshot, or the entries after it, differ from their signatures.
 public struct HistorySigning: Sendable, Hashable {
     /// The path of the node's private key, from `lockstep log keygen`. Keep it outside the data directory.
     public var keyFile: String

@@ -188,7 +188,7 @@ public struct NodeConfiguration: Sendable, Hashable {
             try Self.require(bytes > 0, "`memoryLimitBytes` is \(bytes); it must be positive, or nil.")
         }
         try pollers.check()
-        try traits.labels.check()
+        try labels.located.check()
         for (label, _) in labels.sorted { try check(name: label, of: "label") }
         try Self.require(callTimeout > .zero, "`callTimeout` is \(callTimeout); it must be positive.")
         try Self.require(stallTimeout > .zero, "`stallTimeout` is \(stallTimeout); it must be positive.")
@@ -252,10 +252,9 @@ public struct NodeConfiguration: Sendable, Hashable {
         return settings
     }
 
-    package var traits: NodeTraits {
-        var traits = NodeTraits(role, labels.located)
-        if !fabric.sharesMemory { traits.host = .unshared }
-        return traits
+    /// Returns the traits of a node that runs on a host with this configuration.
+    package func traits(on host: HostIdentity) -> NodeTraits {
+        NodeTraits(role, labels.located, on: fabric.sharesMemory ? host : .unshared)
     }
 
     package var membershipSettings: MembershipSettings {

@@ -6,7 +6,7 @@ package struct NodeTraits: Sendable, Hashable, Codable {
     package var role = NodeRole.member
     package var labels = NodeLabels()
     /// Nodes with equal hosts can share memory.
-    package var host = HostIdentity.own
+    package var host = HostIdentity.unshared
     /// The way in which RDMA reaches the node, if it does.
     package var rdma: RDMAReach?
     /// The number of the node's pollers.
@@ -16,9 +16,10 @@ package struct NodeTraits: Sendable, Hashable, Codable {
 
     package init() {}
 
-    package init(_ role: NodeRole, _ labels: NodeLabels) {
+    package init(_ role: NodeRole, _ labels: NodeLabels, on host: HostIdentity = .unshared) {
         self.role = role
         self.labels = labels
+        self.host = host
     }
 
     var isValid: Bool { labels.isValid && SharedMemoryRegion.isPollerCount(pollers) }

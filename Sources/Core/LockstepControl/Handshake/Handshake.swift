@@ -12,7 +12,7 @@ package struct Handshake {
     }
 
     static let nonceBytes = 32
-    static let proofBytes = SHA256.byteCount
+    static let proofBytes = SecretKey.codeBytes
 
     let role: Role
     private let address: String

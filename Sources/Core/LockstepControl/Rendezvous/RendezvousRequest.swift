@@ -19,7 +19,7 @@ package struct RendezvousRequest: Sendable {
     /// Logs the peers that this node rejects.
     var logger: Logger
     /// The properties of the node that other members use to decide on views and placements.
-    package var traits = NodeTraits()
+    package var traits = NodeTraits(.member, NodeLabels(), on: .own)
     package var founding = Founding()
     /// The network that reaches nodes of other hosts; nil if all are on this one.
     package var network: NodeNetwork?

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Lockstep
 import LockstepCertificates
 import LockstepConsole
 import LockstepLog
@@ -17,7 +18,7 @@ struct LogKeygenCommand: ParsableCommand {
     func validate() throws { try ValidationError.check(nodeName: name) }
 
     func run() throws {
-        let key = try SignerKey(name: name)
+        let key = try SignerKey(name: name, using: .swiftCrypto)
         let path = "\(out)/\(name)"
         try CredentialFile.makeFolder(out)
         try CredentialFile("\(path).key").write(key.text + "\n", isSecret: true)

@@ -22,8 +22,10 @@ struct SignedHistoryTests {
 
     @Test("A signed note matches the example of golang.org/x/mod/sumdb/note byte for byte")
     func matchesTheExample() throws {
-        let key = try SignerKey("PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz")
-        let verifier = try VerifierKey("PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW")
+        let key = try SignerKey(
+            "PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz", using: .swiftCrypto)
+        let verifier = try VerifierKey(
+            "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW", using: .swiftCrypto)
         let text =
             "If you think cryptography is the answer to your problem,\nthen you don't know what your problem is.\n"
         let note =
@@ -31,7 +33,7 @@ struct SignedHistoryTests {
         #expect(try key.sign(text) == note)
         #expect(verifier.open(note) == text)
         #expect(verifier.open("i" + note.dropFirst()) == nil)
-        #expect(throws: SignatureError.self) { try VerifierKey(key.text) }
+        #expect(throws: SignatureError.self) { try VerifierKey(key.text, using: .swiftCrypto) }
     }
 
     @Test("A history stays signed through retention, a restart, catching up by a snapshot, and a backup")

@@ -133,7 +133,7 @@ extension GroupRegistry {
         let log = try await NodeLog.read(within: node.loadTimeout) {
             let log = try GroupLog(
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
-                signing: channel.options.signing, in: node
+                signing: channel.options.signing.map { LogSigning($0, using: .swiftCrypto) }, in: node
             ) {
                 try ActorReplica<Replica>.read($0.open(), into: makeAnother())
             }

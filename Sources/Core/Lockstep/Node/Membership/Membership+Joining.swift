@@ -82,7 +82,7 @@ extension Membership {
             incarnation: .random(in: 1 ... .max), region: region, deadline: deadline,
             key: try configuration.key.load(), logger: logger
         )
-        request.traits = configuration.traits
+        request.traits = configuration.traits(on: .own)
         request.founding = founding
         request.traits.hasRejoined = isRejoining
         request.period = Discovery.period(for: configuration.failureTimeout)

@@ -1,12 +1,22 @@
 import LockstepLog
 import Synchronization
 
-extension HistorySigning {
+/// The settings and the algorithms with which a node signs the history of a group.
+package struct LogSigning: Sendable {
+    private let settings: HistorySigning
+    private let algorithms: SigningAlgorithms
+
+    package init(_ settings: HistorySigning, using algorithms: SigningAlgorithms) {
+        self.settings = settings
+        self.algorithms = algorithms
+    }
+
     /// Reads the keys, and checks the intact part of a stored history against its signatures. It blocks.
     func signer(of group: GroupID, resuming reader: inout HistoryReader, in store: LogStore) throws -> HistorySigner {
         var signer = try signer(of: group)
         do {
-            try signer.resume(&reader, of: store.reader(of: group.name).history, adoptsUnsigned: adoptsUnsignedHistory)
+            try signer.resume(
+                &reader, of: store.reader(of: group.name).history, adoptsUnsigned: settings.adoptsUnsignedHistory)
         } catch let error as SignatureError {
             throw LockstepError(
                 .storageFailed,
@@ -21,15 +31,17 @@ extension HistorySigning {
 
     private func signer(of group: GroupID) throws -> HistorySigner {
         let file = KeyFile(
-            path: keyFile, sizes: 1...1024, title: "The signing key", remedy: "Name a key from `lockstep log keygen`.")
+            path: settings.keyFile, sizes: 1...1024, title: "The signing key",
+            remedy: "Name a key from `lockstep log keygen`.")
         guard let bytes = try file.readIfThere() else { throw file.problem("does not exist. \(file.remedy)") }
         do {
             return try HistorySigner(
-                group: group.name, key: SignerKey(String(decoding: bytes, as: UTF8.self)),
-                trusting: formerKeys.map { try VerifierKey($0) })
+                group: group.name, key: SignerKey(String(decoding: bytes, as: UTF8.self), using: algorithms),
+                trusting: settings.formerKeys.map { try VerifierKey($0, using: algorithms) })
         } catch {
             throw LockstepError(
-                .invalidConfiguration, "\"\(group)\" cannot be signed with \"\(keyFile)\". \(error)", cause: error)
+                .invalidConfiguration, "\"\(group)\" cannot be signed with \"\(settings.keyFile)\". \(error)",
+                cause: error)
         }
     }
 }

@@ -43,7 +43,7 @@ package final class GroupLog: Sendable {
     /// - Parameter decode: Checks that a snapshot of another release can be decoded.
     package init(
         _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy,
-        signing: HistorySigning? = nil, in node: NodeLog,
+        signing: LogSigning? = nil, in node: NodeLog,
         decode: (LoggedState) throws -> Void
     ) throws {
         self.group = group

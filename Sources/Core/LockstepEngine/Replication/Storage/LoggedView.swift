@@ -37,8 +37,7 @@ package struct LoggedView: Sendable, Codable {
 
     private var allMembers: [View.Member] {
         members.enumerated().map { rank, member in
-            var traits = NodeTraits(member.role, member.labels)
-            traits.host = .unshared
+            let traits = NodeTraits(member.role, member.labels, on: .unshared)
             return View.Member(
                 name: member.name, rank: rank, incarnation: member.incarnation, processID: member.processID,
                 traits: traits,

@@ -1,36 +1,11 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepCluster
+@testable import LockstepControl
 
-/// The test vectors of FIPS 180-4 (as NIST's examples have them) and RFC 4231.
+/// The test vectors are those of RFC 4231.
 @Suite("Message authentication")
 struct SecretKeyTests {
-    @Test(
-        "SHA-256 matches its test vectors",
-        arguments: [
-            ("", 1, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
-            ("abc", 1, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"),
-            (
-                "abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq", 1,
-                "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1"
-            ),
-            (
-                "abcdefghbcdefghicdefghijdefghijkefghijklfghijklmghijklmnhijklmnoijklmnopjklmnopqklmnopqrlmnopqrsmnopqrstnopqrstu",
-                1,
-                "cf5b16a778af8380036ce59e7b0492370b249b11e8f07a51afac45037afee9d1"
-            ),
-            (
-                "a", 1_000_000,
-                "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0"
-            ),
-        ])
-    func hash(text: String, repeated count: Int, hash: String) {
-        let message = Array(repeatElement(Array(text.utf8), count: count).joined())
-        let isRight = hex(SHA256.hash(message)) == hash
-        #expect(isRight)
-    }
-
     @Test(
         "HMAC-SHA-256 matches its test vectors and rejects an altered code",
         arguments: [
