@@ -30,14 +30,15 @@ extension Client {
         _ pipeline: Pipeline<Input, Output>, stages: [String]? = nil, workers: Int = 1, listeningAt host: String? = nil
     ) async throws {
         let names = pipeline.graph.stages.map(\.name)
-        guard (1...1024).contains(workers), stages?.isEmpty != true, stages?.allSatisfy(names.contains) != false else {
+        let chosen = stages ?? names
+        guard (1...StageOptions.workersMax).contains(workers), !chosen.isEmpty, chosen.allSatisfy(names.contains) else {
             throw PipelineError(
                 .invalid,
-                "Cannot run \(workers) workers for \(stages ?? names). Run 1 to 1024 workers for some of the stages \(names)."
+                "Cannot run \(workers) workers for \(chosen). Run 1 to 1024 workers for some of the stages \(names)."
             )
         }
         try await withThrowingDiscardingTaskGroup { group in
-            for (stage, function) in pipeline.functions.enumerated() where stages?.contains(function.name) != false {
+            for (stage, function) in pipeline.functions.enumerated() where chosen.contains(function.name) {
                 for _ in 0..<workers {
                     group.addTask {
                         let worker = try await Worker(

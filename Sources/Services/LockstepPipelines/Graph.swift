@@ -15,6 +15,13 @@ package struct Graph: Sendable, Hashable, Codable {
         }
     }
 
+    /// The lengths of a name or a version, in bytes. Both appear in errors and in the labels of metrics.
+    private static let nameLengths = 1...64
+    /// The numbers of arguments of a pipeline, and of inputs of a stage.
+    private static let inputCounts = 1...16
+    /// The numbers of stages. With the arguments a request has at most 64 values, so one word has a bit for each.
+    private static let stageCounts = 1...48
+
     package let name: String
     /// The identity of the stages' code. All workers must have the same, so that no request runs through two versions.
     package let version: String
@@ -45,23 +52,24 @@ package struct Graph: Sendable, Hashable, Codable {
     }
 
     static func check(name: String) throws(PipelineError) {
-        guard (1...64).contains(name.utf8.count), name.allSatisfy({ $0.isLetter || $0.isNumber || "._-".contains($0) })
-        else {
+        let hasValidCharacters = name.allSatisfy { $0.isLetter || $0.isNumber || "._-".contains($0) }
+        guard nameLengths.contains(name.utf8.count), hasValidCharacters else {
             throw PipelineError(
                 .invalid, "The name \"\(name.prefix(80))\" must be 1 to 64 bytes of letters, digits and . _ -")
         }
     }
 
+    /// Throws unless the graph is valid. The dispatcher checks each graph again, because a decoded graph may be anything.
     func check() throws(PipelineError) {
         func require(_ condition: Bool, _ sentence: @autoclosure () -> String) throws(PipelineError) {
             guard condition else { throw PipelineError(.invalid, "The pipeline \"\(name)\" \(sentence())") }
         }
         try Self.check(name: name)
         try require(
-            (1...64).contains(version.utf8.count),
+            Self.nameLengths.contains(version.utf8.count),
             "has a version of \(version.utf8.count) bytes; the version must have 1 to 64 bytes.")
         try require(
-            (1...16).contains(argumentCount) && (1...48).contains(stages.count),
+            Self.inputCounts.contains(argumentCount) && Self.stageCounts.contains(stages.count),
             "has \(argumentCount) arguments and \(stages.count) stages; it must have 1 to 16 arguments and 1 to 48 stages."
         )
         for (index, stage) in stages.enumerated() {
@@ -70,14 +78,15 @@ package struct Graph: Sendable, Hashable, Codable {
                 !stages[..<index].contains { $0.name == stage.name },
                 "has two stages with the name \"\(stage.name)\". Give each stage a name of its own, and use it once.")
             try require(
-                (1...16).contains(stage.inputs.count) && stage.inputs.allSatisfy((0..<result(of: index)).contains),
+                Self.inputCounts.contains(stage.inputs.count) && stage.inputs.allSatisfy((0..<result(of: index)).contains),
                 "must give the stage \"\(stage.name)\" 1 to 16 inputs, which are its arguments or results of earlier stages."
             )
             try require(
                 index == stages.count - 1 || stages.contains { $0.inputs.contains(result(of: index)) },
                 "does not use the result of the stage \"\(stage.name)\". Pass that result to a later stage.")
-            try require(
-                stage.options.flaw == nil, "cannot have the stage \"\(stage.name)\". \(stage.options.flaw ?? "")")
+            if let problem = stage.options.problem {
+                try require(false, "cannot have the stage \"\(stage.name)\". \(problem)")
+            }
         }
     }
 }

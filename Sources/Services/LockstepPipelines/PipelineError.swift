@@ -18,6 +18,9 @@ public struct PipelineError: Error, Sendable, Hashable, Codable, CustomStringCon
         case invalid
     }
 
+    /// The most bytes of a message. The error of a stage may be of any length, and travels in one packet with other answers.
+    private static let messageBytesMax = 8192
+
     /// The kind of failure.
     public let code: Code
     /// The cause, and what to do about it.
@@ -25,7 +28,7 @@ public struct PipelineError: Error, Sendable, Hashable, Codable, CustomStringCon
 
     package init(_ code: Code, _ message: String) {
         self.code = code
-        self.message = String(decoding: message.utf8.prefix(8192), as: UTF8.self)
+        self.message = String(decoding: message.utf8.prefix(Self.messageBytesMax), as: UTF8.self)
     }
 
     /// The code and the message.

@@ -30,8 +30,10 @@ public struct PipelineStatus: Sendable, Hashable, Codable {
     public let stages: [Stage]
     /// The results in a second.
     public let rate: Double
-    /// The median and the 95th percentile of the time from a request's arrival at the dispatcher to its result.
-    public let (p50, p95): (Duration, Duration)
+    /// The median of the time from a request's arrival at the dispatcher to its result.
+    public let p50: Duration
+    /// The 95th percentile of the time from a request's arrival at the dispatcher to its result.
+    public let p95: Duration
     /// The number of results since the present dispatcher has begun.
     public let results: Int
     /// The number of errors since then, by their codes.

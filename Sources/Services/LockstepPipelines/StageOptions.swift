@@ -21,16 +21,23 @@ public struct StageOptions: Sendable, Hashable, Codable {
         self.workers = workers
     }
 
-    /// The sentence about the first option that is out of bounds.
-    var flaw: String? {
-        if !(1...1024).contains(batch) { return "`batch` is \(batch); it must be from 1 to 1024." }
-        if workers.lowerBound < 0 || !(1...1024).contains(workers.upperBound) {
+    /// The most workers of a stage. Each worker is a connection of the dispatcher, and takes one of its descriptors.
+    static let workersMax = 1024
+    /// The most requests of a batch. When a worker dies, each request of its batch runs again alone.
+    private static let batchMax = 1024
+    /// The valid times. The dispatcher adds them to its clock in nanoseconds, which a day cannot overflow.
+    private static let times = Duration.milliseconds(1) ... .seconds(86_400)
+
+    /// A sentence about the first option that is out of bounds; nil if all options are valid.
+    var problem: String? {
+        if !(1...Self.batchMax).contains(batch) { return "`batch` is \(batch); it must be from 1 to 1024." }
+        if workers.lowerBound < 0 || !(1...Self.workersMax).contains(workers.upperBound) {
             return "`workers` is \(workers); the lower bound must be at least 0, and the upper bound from 1 to 1024."
         }
-        if !(0...1024).contains(standby) { return "`standby` is \(standby); it must be from 0 to 1024." }
+        if !(0...Self.workersMax).contains(standby) { return "`standby` is \(standby); it must be from 0 to 1024." }
         if attempts < 2 { return "`attempts` is \(attempts); it must be at least 2." }
         let times = [("target wait", targetWait), ("time before shrinking", shrinkAfter), ("timeout", timeout)]
-        return times.first { !(.milliseconds(1) ... .seconds(86_400)).contains($1) }
+        return times.first { !Self.times.contains($1) }
             .map { "The \($0) is \($1); it must be from a millisecond to a day." }
     }
 }

@@ -63,6 +63,7 @@ private final class Bench {
 
     private func turn() {
         dispatcher.advance(to: time)
+        #expect(dispatcher.checkInvariants() == [])
         for (peer, packet) in dispatcher.outbox.takePackets() {
             switch packet.message {
             case .batch:
@@ -83,6 +84,15 @@ private final class Bench {
 
 @Suite("The dispatcher's choices")
 struct DispatcherTests {
+    @Test("The invariants notice a request that a pool has lost")
+    func invariantsNoticeALostRequest() throws {
+        let bench = try Bench(StageOptions(workers: 1...1), workers: [10])
+        bench.submit(1...1)
+        // Only the route may take a batch from a worker, because it has to record the results.
+        bench.pool.free(try #require(bench.pool.workers[10]), at: bench.time)
+        #expect(bench.dispatcher.checkInvariants() == ["Stage 0: The requests [1] are ready, but the pool holds []."])
+    }
+
     @Test("A worker takes the requests that wait, up to its limit, and never waits for more")
     func batching() throws {
         let bench = try Bench(StageOptions(batch: 3, workers: 1...1), workers: [10])
@@ -166,6 +176,7 @@ struct DispatcherTests {
             guard workers[stage].batch != nil else { return }
             let result = Value.bytes(Array(repeating: 0, count: resultBytes))
             route.finish(workers[stage], of: stage, with: .success([result]), at: 0)
+            #expect(route.checkInvariants() == [])
         }
         for number: UInt64 in 1...50 { route.submit(number, [.bytes([])], from: 9, timeout: 1, at: 0) { _ in false } }
         for _ in 1...50 { run(0, resultBytes: firstBytes) }

@@ -7,7 +7,7 @@ import Testing
 /// Runs the real dispatcher, callers and workers over a network that delays and breaks, while workers and dispatchers die.
 private final class Simulation {
     /// A rule that a test takes out, to see that the checks notice.
-    enum Flaw: CaseIterable { case callerForgets, workerAnswersOldBatch, releasesAreLost }
+    enum InjectedBug: CaseIterable { case callerForgets, workerAnswersOldBatch, releasesAreLost }
 
     private enum Kind { case good, bad(stage: Int), deadly(stage: Int) }
 
@@ -21,7 +21,8 @@ private final class Simulation {
 
     /// A connection. Each end learns of a break at a time of its own.
     private final class Wire {
-        let (peer, dispatcher): (Peer, Dispatcher)
+        let peer: Peer
+        let dispatcher: Dispatcher
         var up = [Packet]()
         var down = [Packet]()
         var isBroken = false
@@ -32,31 +33,32 @@ private final class Simulation {
         }
     }
 
-    private final class Process<Party: Role> {
-        var role: Party
+    private final class Process<Role: ClientRole> {
+        var role: Role
         var wire: Wire?
         /// For a worker: its stage, the inputs that it runs, and the results that it keeps.
         var stage = 0
         var running = [Value]?.none
-        var shelf = [UInt64: [UInt8]]()
-        var depot: UInt64 = 0
+        var keptResults = [UInt64: [UInt8]]()
+        var resultServer: UInt64 = 0
 
-        init(_ role: Party) { self.role = role }
+        init(_ role: Role) { self.role = role }
     }
 
     private var random: SeededRandom
-    private let flaw: Flaw?
+    private let injectedBug: InjectedBug?
     private let graph: Graph
     private var dispatcher = Dispatcher(loadMax: .init(bytes: 200, buffers: 0))
     private var wires: [Wire] = []
     private var callers: [Process<CallerState>] = []
     private var workers: [Process<WorkerState>] = []
     private var requests: [Request] = []
-    private var (time, lastID): (Int64, UInt64) = (0, 0)
+    private var time: Int64 = 0
+    private var lastID: UInt64 = 0
     private(set) var violations: [String] = []
     private(set) var outcomes: Set<String> = []
 
-    init(seed: UInt64, flaw: Flaw? = nil) throws {
+    init(seed: UInt64, injectedBug: InjectedBug? = nil) throws {
         var random = SeededRandom(seed: seed)
         let count = random.pick(1...5)
         var inputs = (0..<count).map { stage in (0..<random.pick(1...2)).map { _ in random.pick(0...stage) } }
@@ -69,7 +71,7 @@ private final class Simulation {
         }
         graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
         self.random = random
-        self.flaw = flaw
+        self.injectedBug = injectedBug
         callers = (0..<2).map { _ in Process(CallerState(pipeline: "p", encoding: "")) }
         for stage in stages.indices { for _ in 0..<self.random.pick(1...3) { workers.append(makeWorker(stage)) } }
     }
@@ -91,7 +93,7 @@ private final class Simulation {
         for _ in 0..<3000 { step(nanoseconds: 2_000_000) }
         check(requests.allSatisfy { $0.answers == 1 || $0.isCancelled }, "a request has no answer")
         check(dispatcher.routes.values.allSatisfy(\.isEmpty), "the dispatcher has kept something")
-        check(workers.allSatisfy(\.shelf.isEmpty), "a worker has kept a value")
+        check(workers.allSatisfy(\.keptResults.isEmpty), "a worker has kept a value")
         for pool in dispatcher.routes.values.flatMap(\.pools) {
             check(pool.size == pool.options.workers.lowerBound, "an idle pool has not shrunk")
         }
@@ -158,7 +160,7 @@ private final class Simulation {
         let worker = Process(WorkerState(graph, stage: stage, nil))
         lastID += 1
         worker.stage = stage
-        worker.depot = random.oneIn(2) ? lastID : 0
+        worker.resultServer = random.oneIn(2) ? lastID : 0
         return worker
     }
 
@@ -171,7 +173,7 @@ private final class Simulation {
     private func fetch(_ value: Value) -> [UInt8]? {
         switch value {
         case .bytes(let bytes): bytes
-        case .kept(let kept): workers.first { $0.depot == kept.depot.id }?.shelf[kept.number]
+        case .kept(let kept): workers.first { $0.resultServer == kept.server.id }?.keptResults[kept.number]
         default: nil
         }
     }
@@ -181,7 +183,8 @@ private final class Simulation {
         let stage = graph.stages[workers[index].stage]
         guard let values = worker.running.take() else {
             worker.running = worker.role.start()
-            return check(worker.running?.count ?? 0 <= stage.options.batch * stage.inputs.count, "a batch is too large")
+            let valueCount = worker.running?.count ?? 0
+            return check(valueCount <= stage.options.batch * stage.inputs.count, "a batch is too large")
         }
         var results: [Value] = []
         for first in stride(from: 0, to: values.count, by: stage.inputs.count) {
@@ -198,13 +201,13 @@ private final class Simulation {
             }
         }
         for case (let place, .bytes(let bytes)) in results.enumerated()
-        where worker.depot != 0 && worker.role.batch?.mayKeep == true {
+        where worker.resultServer != 0 && worker.role.batch?.mayKeep == true {
             lastID += 1
-            worker.shelf[lastID] = bytes
+            worker.keptResults[lastID] = bytes
             results[place] = .kept(
-                KeptValue(depot: ChannelAddress(id: worker.depot, port: nil), number: lastID, count: 3))
+                KeptValue(server: ChannelAddress(id: worker.resultServer, port: nil), number: lastID, count: 3))
         }
-        if flaw == .workerAnswersOldBatch, worker.role.batch == nil {
+        if injectedBug == .workerAnswersOldBatch, worker.role.batch == nil {
             worker.role.outbox.append(Packet(.results, results))
         }
         worker.role.finish(with: Packet(.results, results))
@@ -218,19 +221,19 @@ private final class Simulation {
         wire.down = []
     }
 
-    private func serve<Party>(_ process: Process<Party>) {
+    private func serve<Role>(_ process: Process<Role>) {
         if process.wire?.isBroken == true {
             process.role.disconnect()
             process.wire = nil
             process.role.outbox = []
-            process.shelf = [:]
+            process.keptResults = [:]
         } else if let wire = process.wire {
             if !wire.down.isEmpty, case let packet = wire.down.removeFirst() {
-                if case .release(let numbers) = packet.message, flaw != .releasesAreLost {
-                    for number in numbers { process.shelf[number] = nil }
+                if case .release(let numbers) = packet.message, injectedBug != .releasesAreLost {
+                    for number in numbers { process.keptResults[number] = nil }
                 }
                 process.role.receive(packet, at: time)
-                if case .welcome = packet.message, flaw == .callerForgets, Party.self == CallerState.self {
+                if case .welcome = packet.message, injectedBug == .callerForgets, Role.self == CallerState.self {
                     while process.role.takeDeferredPacket(at: time) != nil {}
                 }
             }
@@ -239,7 +242,8 @@ private final class Simulation {
         } else {
             lastID += 1
             let wire = Wire(lastID, dispatcher)
-            (wire.up, process.wire) = ([Packet(.hello(process.role.hello))], wire)
+            wire.up = [Packet(.hello(process.role.hello))]
+            process.wire = wire
             wires.append(wire)
         }
     }
@@ -249,7 +253,7 @@ private final class Simulation {
         time += nanoseconds
         for caller in callers {
             if random.oneIn(2) { serve(caller) }
-            if isTick { caller.role.tick(at: time, obstacle: nil) }
+            if isTick { caller.role.tick(at: time, problem: nil) }
             for (number, value) in caller.role.takeAnswers() ?? [] { judge(Int(number), value) }
         }
         for index in workers.indices {
@@ -269,6 +273,7 @@ private final class Simulation {
             wires.first { $0.peer == peer && !$0.isBroken }?.down.append(packet)
         }
         check(exchange(&dispatcher.outbox.closings, with: []).isEmpty, "the dispatcher has refused a message")
+        violations += dispatcher.checkInvariants()
         for pool in dispatcher.routes.values.flatMap(\.pools) {
             check(pool.running <= pool.options.workers.upperBound, "a pool is above its bound")
         }
@@ -300,10 +305,10 @@ struct PipelineSimulationTests {
         #expect(outcomes.isSuperset(of: ["result", "lost", "stageFailed", "setAside", "timedOut", "overloaded"]))
     }
 
-    @Test("The simulation notices a rule that is taken out", arguments: Simulation.Flaw.allCases)
-    fileprivate func flaws(_ flaw: Simulation.Flaw) throws {
+    @Test("The simulation notices a rule that is taken out", arguments: Simulation.InjectedBug.allCases)
+    fileprivate func injectedBugs(_ injectedBug: Simulation.InjectedBug) throws {
         let isNoticed = try (UInt64(1)...60).contains { seed in
-            let simulation = try Simulation(seed: seed, flaw: flaw)
+            let simulation = try Simulation(seed: seed, injectedBug: injectedBug)
             simulation.run()
             return !simulation.violations.isEmpty
         }

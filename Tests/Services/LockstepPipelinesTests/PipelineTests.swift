@@ -186,7 +186,7 @@ struct PipelineTests {
     @Test(
         "Between hosts a worker fetches a large result from its producer, and the request begins again if the producer is gone"
     )
-    func depots() async throws {
+    func resultServers() async throws {
         try await withCluster(of: 1, configure: useTCP) { nodes in
             try await host(on: nodes)
             let client = try await connect(to: nodes[0])

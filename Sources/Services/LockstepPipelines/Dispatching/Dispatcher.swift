@@ -9,7 +9,7 @@ final class Dispatcher {
         /// A caller has no route until a worker or a launcher has announced its pipeline.
         case caller(pipeline: String, encoding: String, Route?)
         case worker(Route, stage: Int, Pool.Worker)
-        case launcher(Launcher)
+        case launcher(ConnectedLauncher)
         /// A worker that its launcher is about to kill. If its connection were closed, it would come back and take a batch.
         case dismissed(until: Int64)
 
@@ -23,7 +23,10 @@ final class Dispatcher {
         }
     }
 
+    /// The most pipelines of a cluster. The dispatcher visits each pipeline in each turn, and reports all in one update.
     private static let pipelinesMax = 256
+    /// The time for which a dismissed worker stays connected, in which its launcher kills it.
+    private static let dismissalNanoseconds: Int64 = 10_000_000_000
     /// The ticks after which other launchers stand in for a launcher that has produced no worker.
     private static let emptyTicksMax = 20
 
@@ -31,13 +34,14 @@ final class Dispatcher {
     private(set) var routes: [String: Route] = [:]
     private var peers: [Peer: Role] = [:]
     /// The launchers, the oldest first.
-    private var launchers: [Launcher] = []
+    private var launchers: [ConnectedLauncher] = []
     private let loadMax: Route.Load
 
     init(loadMax: Route.Load) { self.loadMax = loadMax }
 
     var connected: some Collection<Peer> { peers.keys }
 
+    /// Returns the number of ticks of silence after which a peer counts as dead.
     func silentTicksMax(of peer: Peer) -> Int {
         if case .worker = peers[peer] { Pace.silentTicksMax } else { Pace.absentTicksMax }
     }
@@ -55,15 +59,15 @@ final class Dispatcher {
         case (.cancel(let number), .caller(_, _, let route?)): route.cancel(number, of: peer, at: time)
         case (.ready, .worker(let route, let stage, let worker)) where worker.batch == nil:
             route.pools[stage].free(worker, at: time)
-        case (.started, .worker(_, _, let worker)): worker.batch?.isSuspect = false
+        case (.started, .worker(_, _, let worker)): worker.confirmStart()
         case (.results, .worker(let route, let stage, let worker)):
             route.finish(worker, of: stage, with: .success(packet.values), at: time)
         case (.failed(let error), .worker(let route, let stage, let worker)):
             route.finish(worker, of: stage, with: .failure(error), at: time)
-            guard route.pools[stage].takesForSpoiled(worker, at: time) else { break }
-            retire(worker, of: stage, at: time)
+            if route.pools[stage].decideToReplace(worker, at: time) { retire(worker, of: stage, at: time) }
         // A worker is dismissed only while it is idle, so its messages have no results.
         case (_, .dismissed): break
+        // Any other message breaks the protocol.
         default: outbox.closings.append(peer)
         }
     }
@@ -77,9 +81,8 @@ final class Dispatcher {
         case .launcher: launchers.removeAll { $0.peer == peer }
         case .worker(_, let stage, let worker): route.remove(worker, of: stage, at: time)
         }
-        if routes[route.graph.name] === route, !peers.values.contains(where: { $0.route === route }) {
-            routes[route.graph.name] = nil
-        }
+        let isInUse = peers.values.contains { $0.route === route }
+        if !isInUse, routes[route.graph.name] === route { routes[route.graph.name] = nil }
     }
 
     private func close(_ peer: Peer, at time: Int64) {
@@ -107,10 +110,11 @@ final class Dispatcher {
             route.pools[stage].add(worker)
             peers[peer] = .worker(route, stage: stage, worker)
         case .launcher(let graph, let stages, let id):
-            let launcher = Launcher(peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
+            let launcher = ConnectedLauncher(peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
             for former in launchers where former.id == id { close(former.peer, at: time) }
             launchers.append(launcher)
             peers[peer] = .launcher(launcher)
+            // Closing the former connection has removed the route if no other peer uses it.
             routes[graph.name] = launcher.route
         }
         outbox.send(.welcome, to: peer)
@@ -132,9 +136,8 @@ final class Dispatcher {
     /// Returns the route for a worker or a launcher. Its graph replaces one that has no workers and no launchers.
     private func route(for graph: Graph, stages: [Int], at time: Int64) throws(PipelineError) -> Route {
         try graph.check()
-        guard stages.allSatisfy(graph.stages.indices.contains),
-            routes[graph.name] != nil || routes.count < Self.pipelinesMax
-        else {
+        let hasRoom = routes[graph.name] != nil || routes.count < Self.pipelinesMax
+        guard stages.allSatisfy(graph.stages.indices.contains), hasRoom else {
             throw PipelineError(
                 .invalid, "A stage does not exist, or the cluster has its limit of \(Self.pipelinesMax) pipelines.")
         }
@@ -143,28 +146,32 @@ final class Dispatcher {
                 known.adopt(graph)
                 return known
             }
-            guard known.pools.allSatisfy(\.workers.isEmpty), !launchers.contains(where: { $0.route === known }) else {
-                guard known.graph.version == graph.version else {
-                    throw PipelineError(
-                        .mismatch,
-                        """
-                        The pipeline "\(graph.name)" runs with the version "\(known.graph.version)" of its code, and this process has \
-                        the version "\(graph.version)". Stop all its workers first, or give the new pipeline another name.
-                        """)
-                }
-                throw PipelineError(
-                    .mismatch,
-                    """
-                    The pipeline "\(graph.name)" runs with another graph, whose stages are \(known.graph.stages.map(\.name)). Stop \
-                    all its workers first, or give the new pipeline another name.
-                    """)
-            }
+            let hasWorkers = known.pools.contains { !$0.workers.isEmpty }
+            let hasLaunchers = launchers.contains { $0.route === known }
+            guard !hasWorkers, !hasLaunchers else { throw Self.mismatch(of: graph, with: known.graph) }
             for (peer, role) in peers where role.route === known { close(peer, at: time) }
         }
         let route = Route(graph, loadMax: loadMax, outbox, at: time)
         routes[graph.name] = route
         for peer in peers.keys { welcome(caller: peer, to: route) }
         return route
+    }
+
+    private static func mismatch(of graph: Graph, with running: Graph) -> PipelineError {
+        guard running.version == graph.version else {
+            return PipelineError(
+                .mismatch,
+                """
+                The pipeline "\(graph.name)" runs with the version "\(running.version)" of its code, and this process has \
+                the version "\(graph.version)". Stop all its workers first, or give the new pipeline another name.
+                """)
+        }
+        return PipelineError(
+            .mismatch,
+            """
+            The pipeline "\(graph.name)" runs with another graph, whose stages are \(running.stages.map(\.name)). Stop \
+            all its workers first, or give the new pipeline another name.
+            """)
     }
 
     // MARK: - Periodic work
@@ -174,8 +181,7 @@ final class Dispatcher {
         for route in routes.values {
             for (stage, pool) in route.pools.enumerated() {
                 pool.prune()
-                for worker in pool.workers.values
-                where time - (worker.busySince ?? time) > pool.options.timeout.nanoseconds {
+                for worker in pool.workers.values where worker.busyTime(at: time) > pool.options.timeout.nanoseconds {
                     dismiss(worker, of: stage)
                     close(worker.peer, at: time)
                 }
@@ -193,23 +199,30 @@ final class Dispatcher {
     /// A launcher that produces no worker keeps its share, so that it goes on trying, and the other launchers make up for it.
     private func resize(_ stage: Int, of route: Route, dismissesSurplus: Bool, at time: Int64) {
         let pool = route.pools[stage]
-        // An uneven rest goes to the launchers that have the workers already.
+        // The launchers with the most workers come first, because an uneven rest goes to the first launchers.
         let serving = launchers.filter { $0.serves(stage, of: route) }
-            .map { (launcher: $0, own: $0.processes(in: pool).count) }.sorted { $0.own > $1.own }
-        let wanted = max(0, pool.wanted - (pool.workers.count - serving.reduce(0) { $0 + $1.own }))
-        func share(_ place: Int, among count: Int) -> Int { (wanted + count - 1 - place) / count }
-        for (place, (launcher, own)) in serving.enumerated() {
-            launcher.counts[stage] = share(place, among: serving.count)
-            launcher.emptyTicks[stage] =
-                own > 0 ? 0 : launcher.emptyTicks[stage, default: 0] + min(1, launcher.counts[stage] ?? 0)
-        }
-        let able = serving.filter { $0.launcher.emptyTicks[stage, default: 0] <= Self.emptyTicksMax }
-        for (place, (launcher, own)) in able.enumerated() {
-            launcher.counts[stage] = share(place, among: able.count)
-            let surplus = dismissesSurplus ? max(0, own - share(place, among: able.count)) : 0
-            for worker in pool.idle.filter({ $0.launched?.launcher == launcher.id }).prefix(surplus) {
-                retire(worker, of: stage, at: time)
+            .map { (launcher: $0, workerCount: $0.processes(in: pool).count) }
+            .sorted { $0.workerCount > $1.workerCount }
+        let independentWorkers = pool.workers.count - serving.reduce(0) { $0 + $1.workerCount }
+        let wanted = max(0, pool.wanted - independentWorkers)
+        func share(at index: Int, among count: Int) -> Int { (wanted + count - 1 - index) / count }
+
+        for (index, (launcher, workerCount)) in serving.enumerated() {
+            let share = share(at: index, among: serving.count)
+            launcher.counts[stage] = share
+            if workerCount > 0 {
+                launcher.emptyTicks[stage] = 0
+            } else if share > 0 {
+                launcher.emptyTicks[stage, default: 0] += 1
             }
+        }
+        let productive = serving.filter { $0.launcher.emptyTicks[stage, default: 0] <= Self.emptyTicksMax }
+        for (index, (launcher, workerCount)) in productive.enumerated() {
+            let share = share(at: index, among: productive.count)
+            launcher.counts[stage] = share
+            guard dismissesSurplus, workerCount > share else { continue }
+            let idleWorkers = pool.idle.filter { $0.launched?.launcher == launcher.id }
+            for worker in idleWorkers.prefix(workerCount - share) { retire(worker, of: stage, at: time) }
         }
     }
 
@@ -217,50 +230,37 @@ final class Dispatcher {
     private func retire(_ worker: Pool.Worker, of stage: Int, at time: Int64) {
         dismiss(worker, of: stage)
         remove(worker.peer, at: time)
-        peers[worker.peer] = .dismissed(until: time + 10_000_000_000)
+        peers[worker.peer] = .dismissed(until: time + Self.dismissalNanoseconds)
     }
 
+    /// Adds a worker to the processes that its launcher is told to kill at the next tick.
     private func dismiss(_ worker: Pool.Worker, of stage: Int) {
         guard let launched = worker.launched else { return }
         launchers.first { $0.id == launched.launcher }?.dismissals[stage, default: []].append(launched.process)
     }
-}
 
-extension Dispatcher {
-    /// A process that starts and kills workers.
-    fileprivate final class Launcher {
-        let (peer, id): (Peer, UInt64)
-        let route: Route
-        /// The number of workers that the launcher is to have, for each of its stages.
-        var counts: [Int: Int]
-        /// The number of ticks for which the launcher has had a share of a stage's workers, and no worker.
-        var emptyTicks: [Int: Int] = [:]
-        /// The processes that the launcher has yet to be told to kill, by stage.
-        var dismissals: [Int: [Int32]] = [:]
-        private var sentOrders: [LaunchOrder]?
+    // MARK: - Invariants
 
-        init(_ peer: Peer, id: UInt64, stages: [Int], of route: Route) {
-            self.peer = peer
-            self.id = id
-            self.route = route
-            counts = Dictionary(stages.map { ($0, 0) }) { $1 }
-        }
-
-        func serves(_ stage: Int, of route: Route) -> Bool { self.route === route && counts[stage] != nil }
-
-        /// Returns the launcher's workers that are connected, in ascending order.
-        func processes(in pool: Pool) -> [Int32] {
-            pool.workers.values.compactMap { $0.launched?.launcher == id ? $0.launched?.process : nil }.sorted()
-        }
-
-        /// Returns the orders, if they have changed.
-        func takeOrders() -> [LaunchOrder]? {
-            let orders = counts.keys.sorted().map { stage in
-                LaunchOrder(
-                    stage: stage, count: counts[stage] ?? 0, connected: processes(in: route.pools[stage]),
-                    dismissed: dismissals.removeValue(forKey: stage) ?? [])
+    /// Returns a sentence for each broken invariant of the dispatcher and its routes. Only tests call it.
+    func checkInvariants() -> [String] {
+        var violations: [String] = []
+        for (peer, role) in peers {
+            if let route = role.route, routes[route.graph.name] !== route {
+                violations.append("Peer \(peer) uses a route that has been removed.")
             }
-            return exchange(&sentOrders, with: orders) == orders ? nil : orders
+            if case .worker(let route, let stage, let worker) = role, route.pools[stage].workers[peer] !== worker {
+                violations.append("Worker \(peer) is missing from its pool.")
+            }
         }
+        for (name, route) in routes {
+            violations += route.checkInvariants()
+            if !peers.values.contains(where: { $0.route === route }) {
+                violations.append("No peer uses the route \"\(name)\".")
+            }
+            for peer in route.pools.flatMap(\.workers.keys) where peers[peer]?.route !== route {
+                violations.append("Worker \(peer) is in a pool, but is not connected.")
+            }
+        }
+        return violations
     }
 }

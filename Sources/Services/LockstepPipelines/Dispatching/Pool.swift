@@ -1,25 +1,49 @@
 import DequeModule
 import Lockstep
 
-/// The workers of one stage, and the requests that wait for them.
+/// The workers of one stage, and the requests that wait for them. Times are in nanoseconds.
 ///
-/// At most ``size`` workers run at a time. The worker that was busy last gets the next batch, so the others are on standby without
-/// knowing it. Resizing changes only that number.
+/// At most ``size`` workers run at a time. The worker that was busy last gets the next batch, so the other workers are on standby
+/// without knowing it. Resizing changes only that number.
 final class Pool {
+    /// The dispatcher's record of one connected worker.
     final class Worker {
+        enum State {
+            /// The worker has connected, and has not sent `ready` yet.
+            case starting(since: Int64)
+            case idle
+            case running(Batch, since: Int64)
+        }
+
         let peer: Peer
+        /// Nil if no launcher has started the worker.
         let launched: Launched?
-        /// Nil while the worker has no batch.
-        var batch: Batch?
-        /// The time since which the worker has a batch, or has not been ready; nil while it is idle.
-        var busySince: Int64?
-        /// The single requests for which the stage has thrown an error since this worker's last result.
+        fileprivate(set) var state: State
+        /// The number of single requests for which the stage has thrown an error since this worker's last result.
         var failuresInRow = 0
 
         init(_ peer: Peer, _ launched: Launched?, at time: Int64) {
             self.peer = peer
             self.launched = launched
-            busySince = time
+            state = .starting(since: time)
+        }
+
+        /// The batch that the worker runs; nil if it runs none.
+        var batch: Batch? { if case .running(let batch, _) = state { batch } else { nil } }
+
+        /// Returns the time for which the worker has been starting or running its batch; 0 while it is idle.
+        func busyTime(at time: Int64) -> Int64 {
+            switch state {
+            case .starting(let since), .running(_, let since): time - since
+            case .idle: 0
+            }
+        }
+
+        /// Notes that the worker has begun a suspect batch, so that its death counts against the request.
+        func confirmStart() {
+            guard case .running(var batch, let since) = state else { return }
+            batch.isSuspect = false
+            state = .running(batch, since: since)
         }
     }
 
@@ -28,44 +52,63 @@ final class Pool {
         /// True if a worker has died with the request. The next death counts only if the worker has confirmed its start, because
         /// the dispatcher may give the request to a worker that is already dying.
         var isSuspect = false
+
+        var hasEnded: Bool { requests.allSatisfy(\.hasEnded) }
     }
 
-    /// The most bytes of a batch's inputs that are sent in its message, and the most large inputs.
-    private static let (inlineBytesMax, buffersMax) = (4 << 20, 128)
+    /// A batch takes no further request when its small inputs have this many bytes, because they all travel in one message.
+    private static let inlineBytesMax = 4 << 20
+    /// A batch takes no further request when it has this many large inputs, because each takes a descriptor in the worker.
+    private static let buffersMax = 128
+    /// The number of failed requests in a row after which a worker's process is taken to be broken.
+    private static let failuresInRowMax = 5
+    /// The least time between two replacements. Bad requests look like a broken worker, and must not empty the pool.
+    private static let replacementInterval: Int64 = 10_000_000_000
+    /// The share of their time for which the workers are busy after the pool has shrunk. The rest is room for bursts.
+    private static let targetUtilization = 0.7
+    /// A new measurement moves an estimate by one part in this many.
+    private static let smoothing: Int64 = 4
+    /// A time before all others, to which an interval can be added without an overflow.
+    private static let longAgo = Int64.min / 2
 
+    /// The numbers of the values that the stage takes.
     let inputs: [Int]
     var options: StageOptions {
         didSet { size = min(max(size, options.workers.lowerBound), options.workers.upperBound) }
     }
+    /// The number of workers that may run at a time.
     private(set) var size: Int
     private(set) var workers: [Peer: Worker] = [:]
-    /// The worker that was busy last is at the end.
+    /// The workers that wait for a batch. The worker that was busy last is at the end.
     private(set) var idle: [Worker] = []
+    /// The number of workers that have a batch.
     private(set) var running = 0
     /// The number of the pipeline's requests for which this stage has not finished.
     var unfinished = 0
-    /// A cautious estimate of the nanoseconds of one batch.
+    /// A low estimate of the time of one batch.
     private(set) var batchTime: Int64 = 0
-    /// A cautious estimate of the nanoseconds for each request of a batch that has several.
+    /// A low estimate of the time for each request of a batch that has several.
     private(set) var requestTime: Int64 = 0
     var figures = StageFigures()
 
     private var queue: Deque<(request: Request, since: Int64)> = []
     /// The parts of failed batches. They run before the queue, and take no other requests.
     private var retries: Deque<Batch> = []
-    private var replacedAt = Int64.min / 2
-    private var grownAt = Int64.min / 2
-    /// The start of the present measurement of the load, and the nanoseconds for which workers have been busy since then.
-    private var (measuredSince, busyTime): (Int64, Int64)
+    private var replacedAt = Pool.longAgo
+    private var grownAt = Pool.longAgo
+    /// The start of the present measurement of the load.
+    private var measuredSince: Int64
+    /// The time that the finished batches have taken since ``measuredSince``.
+    private var busyTime: Int64 = 0
 
     init(_ stage: Graph.Stage, at time: Int64) {
         inputs = stage.inputs
         options = stage.options
         size = stage.options.workers.lowerBound
         measuredSince = time
-        busyTime = 0
     }
 
+    /// The number of requests that wait for a worker.
     var waiting: Int { queue.count + retries.reduce(0) { $0 + $1.requests.count } }
 
     /// The number of workers that launchers are to provide.
@@ -75,28 +118,41 @@ final class Pool {
 
     func add(_ worker: Worker) { workers[worker.peer] = worker }
 
-    /// Makes a worker idle, and returns its batch.
+    /// Makes a worker idle, and returns the batch that it has run.
     @discardableResult
     func free(_ worker: Worker, at time: Int64) -> Batch? {
-        guard let since = worker.busySince.take() else { return nil }
-        idle.append(worker)
-        guard let batch = worker.batch.take() else { return nil }
-        running -= 1
-        busyTime += time - max(since, measuredSince)
-        // The estimate falls at once and rises slowly, so that one slow batch does not make the pipeline refuse requests.
-        batchTime = min(time - since, batchTime + (time - since - batchTime) / 4)
-        let share = (time - since) / Int64(max(1, batch.requests.count))
-        if batch.requests.count > 1 { requestTime += requestTime == 0 ? share : (share - requestTime) / 4 }
-        requestTime = min(requestTime, share)
-        figures.add(batchOf: batch.requests.count, nanoseconds: time - since)
-        return batch
+        switch exchange(&worker.state, with: .idle) {
+        case .idle:
+            return nil
+        case .starting:
+            idle.append(worker)
+            return nil
+        case .running(let batch, let since):
+            idle.append(worker)
+            running -= 1
+            busyTime += time - max(since, measuredSince)
+            updateEstimates(requestCount: batch.requests.count, elapsed: time - since)
+            figures.add(batchOf: batch.requests.count, nanoseconds: time - since)
+            return batch
+        }
     }
 
-    /// Removes a worker. Each request of its batch runs again alone; the result is those that have had all their attempts.
+    /// Lets the estimates fall at once and rise slowly, so that one slow batch does not make the pipeline refuse requests.
+    private func updateEstimates(requestCount: Int, elapsed: Int64) {
+        batchTime = min(elapsed, batchTime + (elapsed - batchTime) / Self.smoothing)
+        let timePerRequest = elapsed / Int64(max(1, requestCount))
+        if requestCount > 1 {
+            let isFirstEstimate = requestTime == 0
+            requestTime += isFirstEstimate ? timePerRequest : (timePerRequest - requestTime) / Self.smoothing
+        }
+        requestTime = min(requestTime, timePerRequest)
+    }
+
+    /// Removes a worker, and lets each request of its batch run again alone. Returns the requests that have had all their attempts.
     func remove(_ worker: Worker, of stage: Int) -> [Request] {
         workers[worker.peer] = nil
         idle.removeAll { $0 === worker }
-        guard let batch = worker.batch.take() else { return [] }
+        guard case .running(let batch, _) = exchange(&worker.state, with: .idle) else { return [] }
         running -= 1
         var exhausted: [Request] = []
         for request in batch.requests where !request.hasEnded {
@@ -110,12 +166,13 @@ final class Pool {
         return exhausted
     }
 
-    /// Returns true if a worker is to be replaced, because an error may have spoiled its process, as an error of a GPU does. Bad requests
-    /// look the same, so a pool replaces one worker in ten seconds at most.
-    func takesForSpoiled(_ worker: Worker, at time: Int64) -> Bool {
-        guard worker.launched != nil, worker.failuresInRow >= 5, time >= replacedAt + 10_000_000_000 else {
-            return false
-        }
+    /// Returns true if a worker that keeps failing is to be replaced now, and notes the time of that replacement.
+    ///
+    /// Some errors break a process for good, as an error of a GPU does. Only a worker that has a launcher can be replaced.
+    func decideToReplace(_ worker: Worker, at time: Int64) -> Bool {
+        let seemsBroken = worker.failuresInRow >= Self.failuresInRowMax
+        let hasReplacedRecently = time < replacedAt + Self.replacementInterval
+        guard worker.launched != nil, seemsBroken, !hasReplacedRecently else { return false }
         replacedAt = time
         return true
     }
@@ -135,49 +192,53 @@ final class Pool {
     /// Forgets the requests that have ended while they waited.
     func prune() {
         queue.removeAll { $0.request.hasEnded }
-        retries.removeAll { $0.requests.allSatisfy(\.hasEnded) }
+        retries.removeAll { $0.hasEnded }
     }
 
-    /// Gives a batch to a worker, if both are there.
+    /// Gives a batch to an idle worker, and returns that worker; nil if no request waits, or no further worker may run.
     func assign(_ eligible: Eligibility, at time: Int64) -> Worker? {
-        guard let due = growthTime(for: eligible) else { return nil }
+        guard let growthTime = growthTime(for: eligible) else { return nil }
         if running >= size {
-            guard due <= time else { return nil }
-            size = size + 1
+            guard growthTime <= time else { return nil }
+            size += 1
             grownAt = time
         }
         guard let worker = idle.popLast() else { return nil }
         var batch = retries.popFirst() ?? takeFromQueue(eligible, at: time)
         batch.requests.removeAll(where: \.hasEnded)
-        worker.batch = batch
-        worker.busySince = time
-        running = running + 1
+        worker.state = .running(batch, since: time)
+        running += 1
         return worker
     }
 
     /// Returns the time at which a full pool grows for the requests that wait; nil if no request waits.
     private func growthTime(for eligible: Eligibility) -> Int64? {
-        while queue.first?.request.hasEnded == true { queue.removeFirst() }
-        while retries.first?.requests.allSatisfy(\.hasEnded) == true { retries.removeFirst() }
-        let oldest = queue.first { !$0.request.hasEnded && eligible.covers($0.request) }?.since
-        guard let since = oldest ?? retries.first?.requests.first?.arrival else { return nil }
+        while let first = queue.first, first.request.hasEnded { queue.removeFirst() }
+        while let first = retries.first, first.hasEnded { retries.removeFirst() }
+        let oldestQueued = queue.first { !$0.request.hasEnded && eligible.covers($0.request) }
+        guard let waitingSince = oldestQueued?.since ?? retries.first?.requests.first?.arrival else { return nil }
         guard size < options.workers.upperBound else { return .max }
-        return size == 0 ? since : max(since, grownAt) + options.targetWait.nanoseconds
+        guard size > 0 else { return waitingSince }
+        return max(waitingSince, grownAt) + options.targetWait.nanoseconds
     }
 
     /// Returns the time at which ``assign(_:at:)`` has work although nothing has happened.
-    func deadline(for eligible: Eligibility) -> Int64 { running >= size ? growthTime(for: eligible) ?? .max : .max }
+    func deadline(for eligible: Eligibility) -> Int64 {
+        guard running >= size, let growthTime = growthTime(for: eligible) else { return .max }
+        return growthTime
+    }
 
     private func takeFromQueue(_ eligible: Eligibility, at time: Int64) -> Batch {
-        var requests = [Request]()
+        var requests: [Request] = []
         var inlineBytes = 0
         var buffers = 0
-        while requests.count < options.batch, inlineBytes < Self.inlineBytesMax, buffers < Self.buffersMax,
-            let place = queue.firstIndex(where: { eligible.covers($0.request) })
-        {
-            let (request, since) = queue.remove(at: place)
+        var hasRoom: Bool {
+            requests.count < options.batch && inlineBytes < Self.inlineBytesMax && buffers < Self.buffersMax
+        }
+        while hasRoom, let index = queue.firstIndex(where: { eligible.covers($0.request) }) {
+            let (request, since) = queue.remove(at: index)
             guard !request.hasEnded else { continue }
-            request.hasStarted = true
+            request.phase = .started
             requests.append(request)
             figures.add(wait: time - since)
             for input in inputs {
@@ -189,16 +250,46 @@ final class Pool {
 
     // MARK: - Shrinking
 
-    /// Ends a measurement of the load if its time is over, and shrinks the pool to that load. Returns true if it has done so.
+    /// Ends a measurement of the load if its time is over, and shrinks the pool to that load. Returns true if it has done both.
     func shrinkIfDue(at time: Int64) -> Bool {
-        let span = time - measuredSince
+        let start = measuredSince
+        let span = time - start
         guard span >= options.shrinkAfter.nanoseconds else { return false }
-        let start = exchange(&measuredSince, with: time)
-        let busy = workers.values.reduce(exchange(&busyTime, with: 0)) { sum, worker in
-            worker.batch == nil ? sum : sum + time - max(worker.busySince ?? time, start)
+        var busy = busyTime
+        for worker in workers.values {
+            if case .running(_, let since) = worker.state { busy += time - max(since, start) }
         }
-        guard grownAt < start, waiting == 0 || running > 0 else { return false }
-        size = min(size, max(options.workers.lowerBound, Int((Double(busy) / Double(span) / 0.7).rounded(.up))))
+        measuredSince = time
+        busyTime = 0
+
+        // In both cases the workers were less busy than the requests would have kept them.
+        let hasGrown = grownAt >= start
+        let isStalled = waiting > 0 && running == 0
+        guard !hasGrown, !isStalled else { return false }
+        let needed = Int((Double(busy) / Double(span) / Self.targetUtilization).rounded(.up))
+        size = min(size, max(options.workers.lowerBound, needed))
         return true
+    }
+
+    // MARK: - Invariants
+
+    /// The requests in the queue, in the retries and in the workers' batches, including requests that have ended.
+    var heldRequests: [Request] {
+        queue.map(\.request) + retries.flatMap(\.requests) + workers.values.compactMap(\.batch).flatMap(\.requests)
+    }
+
+    /// Returns a sentence for each broken invariant of the pool.
+    func checkInvariants() -> [String] {
+        var violations: [String] = []
+        if !options.workers.contains(size) { violations.append("The size \(size) is outside \(options.workers).") }
+        let batchCount = workers.values.count { $0.batch != nil }
+        if running != batchCount {
+            violations.append("\(batchCount) workers have a batch, but \(running) count as running.")
+        }
+        let idlePeers = workers.values.filter { if case .idle = $0.state { true } else { false } }.map(\.peer).sorted()
+        if idle.map(\.peer).sorted() != idlePeers {
+            violations.append("The workers \(idlePeers) are idle, but \(idle.map(\.peer)) are listed as idle.")
+        }
+        return violations
     }
 }

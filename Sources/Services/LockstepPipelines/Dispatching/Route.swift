@@ -1,12 +1,13 @@
 import Lockstep
 
-/// The requests of one pipeline on their way through its pools.
+/// The requests of one pipeline on their way through its pools. Times are in nanoseconds.
 final class Route {
     /// The memory and the descriptors that the values of waiting requests take at the dispatcher.
-    struct Load {
+    struct Load: Equatable {
         var bytes = 0
         var buffers = 0
 
+        /// Counts a value in with `times` 1, or out with `times` −1.
         mutating func add(_ value: Value, times: Int) {
             bytes += value.byteCount * times
             if case .buffer = value { buffers += times }
@@ -15,24 +16,34 @@ final class Route {
         func exceeds(_ limit: Load) -> Bool { bytes > limit.bytes || buffers > limit.buffers }
     }
 
+    /// The most unanswered requests of a pipeline. It bounds the memory of small requests, and the search for late requests.
     static let requestsMax = 16_384
+    /// The most times that a request begins again. A value that is lost so often does not fit into some process.
+    private static let restartsMax = 3
+    /// The least time between two searches for late requests, because a search goes through all requests.
+    private static let deadlineResolution: Int64 = 5_000_000
 
     private(set) var graph: Graph
+    /// The pool of each stage.
     let pools: [Pool]
     var figures = PipelineFigures()
     /// The requests by their callers and numbers.
     private var requests: [Peer: [UInt64: Request]] = [:]
     private var requestCount = 0
-    /// No request has an earlier deadline.
+    /// The time of the next search for late requests.
     private var earliestDeadline = Int64.max
-    private var (arguments, results) = (Load(), Load())
+    /// The load of the arguments of all requests.
+    private var arguments = Load()
+    /// The load of the results that wait for later stages.
+    private var results = Load()
+    /// The number and the size of those waiting results that are too large to be passed in a message.
     private var largeResults = (count: 0, bytes: 0)
     /// The limit of ``arguments``, above which requests are refused, and of ``results``, above which not all requests may run.
     private let loadMax: Load
-    /// The workers that keep values, by the IDs of their depots.
-    private var keepers: [UInt64: Peer] = [:]
-    /// The stages that take each value.
-    private let takers: [[Int]]
+    /// The workers that keep results, by the IDs of their result servers.
+    private var workersByResultServer: [UInt64: Peer] = [:]
+    /// The stages that take each value, by the value's number in the graph.
+    private let consumers: [[Int]]
     private let outbox: Outbox
 
     init(_ graph: Graph, loadMax: Load, _ outbox: Outbox, at time: Int64) {
@@ -40,12 +51,12 @@ final class Route {
         self.loadMax = loadMax
         self.outbox = outbox
         pools = graph.stages.map { Pool($0, at: time) }
-        takers = (0..<graph.result(of: pools.count)).map { value in
+        consumers = (0..<graph.result(of: pools.count)).map { value in
             graph.stages.indices.filter { graph.stages[$0].inputs.contains(value) }
         }
     }
 
-    /// Takes the options of a graph that fits.
+    /// Takes over the options of a graph that has the same stages.
     func adopt(_ graph: Graph) {
         self.graph = graph
         for (pool, stage) in zip(pools, graph.stages) { pool.options = stage.options }
@@ -53,22 +64,25 @@ final class Route {
 
     // MARK: - Beginning and ending
 
+    /// Begins a request, or answers it with the reason why it is refused. A request that is known already is ignored.
+    ///
     /// - Parameter canGrow: Returns true if a launcher can add workers to a stage.
     func submit(
         _ number: UInt64, _ values: [Value], from caller: Peer, timeout: Int64, at time: Int64, canGrow: (Int) -> Bool
     ) {
         guard requests[caller]?[number] == nil else { return }
-        if let error = objection(to: values, timeout: timeout, canGrow) {
+        if let error = reasonToRefuse(values, timeout: timeout, canGrow) {
             figures.count(error.code)
-            return outbox.answer(number, with: .failure(error), to: caller)
+            outbox.answer(number, with: .failure(error), to: caller)
+            return
         }
-        begin(
-            Request(
-                from: caller, number: number, arguments: values, stages: pools.count, arrival: time,
-                deadline: time.deadline(after: max(0, timeout))), at: time)
+        let request = Request(
+            from: caller, number: number, arguments: values, stages: pools.count, arrival: time,
+            deadline: time.deadline(after: max(0, timeout)))
+        begin(request, at: time)
     }
 
-    private func objection(to values: [Value], timeout: Int64, _ canGrow: (Int) -> Bool) -> PipelineError? {
+    private func reasonToRefuse(_ values: [Value], timeout: Int64, _ canGrow: (Int) -> Bool) -> PipelineError? {
         func overloaded(_ reason: String) -> PipelineError {
             PipelineError(
                 .overloaded, "The pipeline \"\(graph.name)\" is overloaded: \(reason). Try again later, or add workers."
@@ -79,24 +93,34 @@ final class Route {
                 .mismatch, "The pipeline \"\(graph.name)\" takes \(graph.argumentCount) arguments, not \(values.count)."
             )
         }
-        guard requestCount < Self.requestsMax, !arguments.exceeds(loadMax), values.allSatisfy(\.isPresent) else {
+        // An argument is missing if the dispatcher had no room to receive it.
+        let hasRoom = requestCount < Self.requestsMax && !arguments.exceeds(loadMax) && values.allSatisfy(\.isPresent)
+        guard hasRoom else {
             return overloaded("it has \(requestCount) requests with \(arguments.bytes) bytes of arguments")
         }
-        let ownTime = pools.reduce(0) { $0 + $1.batchTime }
+        let runningTime = pools.reduce(0) { $0 + $1.batchTime }
+        // A margin of a tenth keeps the accepted requests from waiting until just before their deadlines.
+        let availableTime = timeout / 10 * 9
         for (stage, pool) in pools.enumerated() {
-            let bound = pool.options.workers.upperBound
-            let share = pool.unfinished / (canGrow(stage) ? bound : max(1, min(bound, pool.workers.count)))
-            // The second estimate is for a stage whose time grows with its batch, which may never be full.
-            let wait = max(
-                Int64(share / pool.options.batch) * pool.batchTime, share > 1 ? Int64(share) * pool.requestTime : 0)
-            // A margin keeps the accepted requests from waiting until just before their deadlines.
-            if wait > 0, wait + ownTime > timeout / 10 * 9 {
+            let wait = expectedWait(in: pool, canGrow: canGrow(stage))
+            if wait > 0, wait + runningTime > availableTime {
                 return overloaded(
                     "the stage \"\(graph.stages[stage].name)\" could not finish its \(pool.unfinished) requests before the deadline"
                 )
             }
         }
         return nil
+    }
+
+    /// Returns a low estimate of the time that a pool needs for the requests that the pipeline has accepted.
+    private func expectedWait(in pool: Pool, canGrow: Bool) -> Int64 {
+        let workersMax = pool.options.workers.upperBound
+        let workerCount = canGrow ? workersMax : max(1, min(workersMax, pool.workers.count))
+        let requestsPerWorker = pool.unfinished / workerCount
+        let timeOfFullBatches = Int64(requestsPerWorker / pool.options.batch) * pool.batchTime
+        // This estimate is for a stage whose time grows with its batch, which may never be full.
+        let timeOfRequests = requestsPerWorker > 1 ? Int64(requestsPerWorker) * pool.requestTime : 0
+        return max(timeOfFullBatches, timeOfRequests)
     }
 
     private func begin(_ request: Request, at time: Int64) {
@@ -112,7 +136,8 @@ final class Route {
 
     /// Ends a request, and sends its answer if there is one. Every later result for the request is dropped.
     private func end(_ request: Request, with answer: Value?, at time: Int64) {
-        guard !exchange(&request.hasEnded, with: true) else { return }
+        guard !request.hasEnded else { return }
+        request.phase = .ended
         requests[request.caller]?[request.number] = nil
         requestCount -= 1
         for value in request.values.indices { drop(value, of: request) }
@@ -126,21 +151,30 @@ final class Route {
         outbox.answer(request.number, with: answer, to: request.caller)
     }
 
-    private func drop(_ index: Int, of request: Request) {
-        guard let value = request.values[index].take() else { return }
-        if index < graph.argumentCount { arguments.add(value, times: -1) } else { count(value, of: request, times: -1) }
+    /// Frees a value of a request, unless that value is gone already.
+    private func drop(_ number: Int, of request: Request) {
+        guard let value = request.values[number].take() else { return }
+        if number < graph.argumentCount {
+            arguments.add(value, times: -1)
+        } else {
+            count(value, of: request, times: -1)
+        }
         release(value)
     }
 
+    /// Counts a waiting result in with `times` 1, or out with `times` −1.
     private func count(_ result: Value, of request: Request, times: Int) {
         results.add(result, times: times)
         guard result.byteCount > Value.inlineBytesMax else { return }
         request.largeResultBytes += times * result.byteCount
-        largeResults = (largeResults.count + times, largeResults.bytes + times * result.byteCount)
+        largeResults.count += times
+        largeResults.bytes += times * result.byteCount
     }
 
+    /// Tells the worker that keeps a value that no stage needs that value any more.
     private func release(_ value: Value) {
-        if case .kept(let kept) = value, let peer = keepers[kept.depot.id] { outbox.release(kept.number, at: peer) }
+        guard case .kept(let kept) = value, let peer = workersByResultServer[kept.server.id] else { return }
+        outbox.release(kept.number, at: peer)
     }
 
     /// Begins a request anew, because one of its values is lost.
@@ -150,7 +184,7 @@ final class Route {
             stages: pools.count, arrival: request.arrival, deadline: request.deadline)
         again.restarts = request.restarts + 1
         again.deaths = request.deaths
-        guard again.restarts <= 3 else {
+        guard again.restarts <= Self.restartsMax else {
             let text =
                 "A process of the pipeline \"\(graph.name)\" has no room for a value. Give it more memory or descriptors."
             return end(request, with: .failure(PipelineError(.invalid, text)), at: time)
@@ -163,8 +197,10 @@ final class Route {
         if let request = requests[caller]?[number] { end(request, with: nil, at: time) }
     }
 
+    /// Ends all requests of a caller whose connection has ended.
     func remove(caller: Peer, at time: Int64) {
-        for request in requests.removeValue(forKey: caller)?.values ?? [:].values { end(request, with: nil, at: time) }
+        guard let abandoned = requests.removeValue(forKey: caller) else { return }
+        for request in abandoned.values { end(request, with: nil, at: time) }
     }
 
     // MARK: - Workers
@@ -185,12 +221,13 @@ final class Route {
         case .success(let values):
             worker.failuresInRow = 0
             for (request, value) in zip(requests, values) {
-                if case .kept(let kept) = value { keepers[kept.depot.id] = worker.peer }
+                if case .kept(let kept) = value { workersByResultServer[kept.server.id] = worker.peer }
                 record(value, of: stage, for: request, at: time)
             }
         }
     }
 
+    /// Takes the outcome of a stage for one request, and ends the request or passes it to the stages that can run now.
     private func record(_ value: Value, of stage: Int, for request: Request, at time: Int64) {
         guard !request.hasEnded else { return release(value) }
         switch value {
@@ -198,25 +235,27 @@ final class Route {
             let text = "The stage \"\(graph.stages[stage].name)\" has failed: \(error.message)"
             return end(request, with: .failure(PipelineError(error.code, text)), at: time)
         case .lost: return restart(request, at: time)
-        case _ where stage == pools.count - 1: return end(request, with: value, at: time)
-        default: break
+        case .bytes, .buffer, .kept: break
         }
+        guard stage < pools.count - 1 else { return end(request, with: value, at: time) }
         let result = graph.result(of: stage)
-        request.values[result] = value
-        request.done |= 1 << UInt64(result)
+        request.store(value, as: result)
         count(value, of: request, times: 1)
         pools[stage].unfinished -= 1
-        for input in pools[stage].inputs
-        where input >= graph.argumentCount && takers[input].allSatisfy({ request.has(graph.result(of: $0)) }) {
-            drop(input, of: request)
-        }
-        for taker in takers[result] where pools[taker].inputs.allSatisfy(request.has) {
-            pools[taker].enqueue(request, at: time)
+        for input in pools[stage].inputs where !isNeeded(input, by: request) { drop(input, of: request) }
+        for consumer in consumers[result] where pools[consumer].inputs.allSatisfy(request.has) {
+            pools[consumer].enqueue(request, at: time)
         }
     }
 
+    /// Returns true if a value is an argument, which a restart needs, or the input of a stage that has not finished.
+    private func isNeeded(_ value: Int, by request: Request) -> Bool {
+        value < graph.argumentCount || consumers[value].contains { !request.has(graph.result(of: $0)) }
+    }
+
+    /// Removes a worker that has died or hung, and sets aside the requests with which too many workers have done so.
     func remove(_ worker: Pool.Worker, of stage: Int, at time: Int64) {
-        keepers = keepers.filter { $0.value != worker.peer }
+        workersByResultServer = workersByResultServer.filter { $0.value != worker.peer }
         for request in pools[stage].remove(worker, of: stage) {
             let error = PipelineError(
                 .setAside,
@@ -251,6 +290,7 @@ final class Route {
                 for request in batch.requests {
                     for input in pool.inputs { values.append(request.values[input] ?? .lost) }
                 }
+                // The last result goes to the caller, and a request that has lost a kept value must not lose another.
                 let mayKeep = stage < pools.count - 1 && batch.requests.allSatisfy { $0.restarts == 0 }
                 outbox.send(.batch(isSuspect: batch.isSuspect, mayKeep: mayKeep), values, to: worker.peer)
             }
@@ -272,23 +312,74 @@ final class Route {
                 "The pipeline \"\(graph.name)\" had not finished the stage \"\(graph.stages[stage].name)\" at the deadline."
             end(request, with: .failure(PipelineError(.timedOut, "\(text) \(advice)")), at: time)
         }
-        // The search goes through all requests, so it runs at most every five milliseconds.
-        earliestDeadline = max(earliest, time + 5_000_000)
+        earliestDeadline = max(earliest, time + Self.deadlineResolution)
     }
 
-    /// True if no request, value or count is left. A simulation checks it at its end.
-    var isEmpty: Bool {
-        requestCount == 0 && [arguments, results].allSatisfy { !$0.exceeds(Load()) }
-            && pools.allSatisfy { $0.unfinished == 0 }
-    }
-}
+    // MARK: - Invariants
 
-extension Value {
-    /// True if the value's bytes are here.
-    var isPresent: Bool {
-        switch self {
-        case .bytes, .buffer: true
-        case .kept, .failure, .lost: false
+    /// True if the route has no request.
+    var isEmpty: Bool { requestCount == 0 }
+
+    /// Returns a sentence for each broken invariant of the route and its pools. It goes through all requests, so only tests call it.
+    func checkInvariants() -> [String] {
+        let active = requests.values.flatMap(\.values)
+        var violations = checkCounts(of: active)
+        for (stage, pool) in pools.enumerated() {
+            violations += (pool.checkInvariants() + checkProgress(of: active, in: stage)).map { "Stage \(stage): \($0)" }
         }
+        return violations
+    }
+
+    /// Checks that each request has exactly the values that it needs, and that the counts are the sums of those values.
+    private func checkCounts(of active: [Request]) -> [String] {
+        var violations: [String] = []
+        var actualArguments = Load()
+        var actualResults = Load()
+        var actualLarge = (count: 0, bytes: 0)
+        for request in active {
+            if request.hasEnded { violations.append("Request \(request.number) has ended, but is still listed.") }
+            var largeBytes = 0
+            for (number, value) in request.values.enumerated() {
+                let mustBeKept = request.has(number) && isNeeded(number, by: request)
+                if mustBeKept != (value != nil) {
+                    violations.append("Request \(request.number) has dropped value \(number) too early or too late.")
+                }
+                guard let value else { continue }
+                guard number >= graph.argumentCount else {
+                    actualArguments.add(value, times: 1)
+                    continue
+                }
+                actualResults.add(value, times: 1)
+                if value.byteCount > Value.inlineBytesMax {
+                    actualLarge.count += 1
+                    largeBytes += value.byteCount
+                }
+            }
+            actualLarge.bytes += largeBytes
+            if request.largeResultBytes != largeBytes {
+                violations.append("Request \(request.number) has miscounted its \(largeBytes) bytes of large results.")
+            }
+        }
+        if requestCount != active.count { violations.append("\(active.count) requests count as \(requestCount).") }
+        if arguments != actualArguments { violations.append("The arguments, \(actualArguments), count as \(arguments).") }
+        if results != actualResults { violations.append("The results, \(actualResults), count as \(results).") }
+        if largeResults != actualLarge { violations.append("The large results, \(actualLarge), count as \(largeResults).") }
+        return violations
+    }
+
+    /// Checks that a pool holds each request that is ready for its stage exactly once, and no other request.
+    private func checkProgress(of active: [Request], in stage: Int) -> [String] {
+        var violations: [String] = []
+        let pool = pools[stage]
+        let unfinished = active.filter { !$0.has(graph.result(of: stage)) }
+        if pool.unfinished != unfinished.count {
+            violations.append("\(unfinished.count) unfinished requests count as \(pool.unfinished).")
+        }
+        let ready = unfinished.filter { pool.inputs.allSatisfy($0.has) }
+        let held = pool.heldRequests.filter { !$0.hasEnded }
+        if held.map(ObjectIdentifier.init).sorted() != ready.map(ObjectIdentifier.init).sorted() {
+            violations.append("The requests \(ready.map(\.number)) are ready, but the pool holds \(held.map(\.number)).")
+        }
+        return violations
     }
 }
