@@ -43,7 +43,7 @@ struct ConsumerGroupSimulationTests {
                         state = .consuming(generation, own)
                     }
                 case .consuming(let generation, _):
-                    try group.hear(membership(generation), at: now)
+                    try group.noteAlive(membership(generation), at: now)
                     if group.phase == .joining { state = .outside }
                 }
             } catch {
@@ -63,6 +63,7 @@ struct ConsumerGroupSimulationTests {
         var now = 0
         var pausedUntil = clients.map { _ in 0 }
         var owned = [UInt8]()
+        var violations: [String] = []
         for step in 0..<12_000 {
             let index = Int.random(in: clients.indices, using: &random)
             now += 10
@@ -71,19 +72,26 @@ struct ConsumerGroupSimulationTests {
             case 1: pausedUntil[index] = now + .random(in: 0..<5000, using: &random)
             // The connection breaks, and the client joins again with its ID.
             case 2, 3: clients[index].state = .outside
+            // The group refuses a client that is no member, and nothing changes.
             case 4: try? group.leave(clients[index].id, at: now)
             default: if pausedUntil[index] <= now { clients[index].step(in: &group, at: now, unique: step) }
             }
-            if group.nextDeadline ?? .max <= now { group.expire(at: now) }
+            violations += group.checkInvariants()
+            if let deadline = group.nextDeadline, deadline <= now {
+                group.expire(at: now)
+                violations += group.checkInvariants()
+            }
             owned = clients.flatMap { client -> [UInt8] in
                 var copy = group
                 guard case .consuming(let generation, let own) = client.state else { return [] }
+                // An error means that the client may not commit.
                 return (try? copy.allowCommit(by: client.membership(generation), at: now)) == nil ? [] : own
             }
             if Set(owned).count < owned.count {
                 Issue.record("Two members may commit one of \(owned) at step \(step).")
             }
         }
+        #expect(Set(violations) == [])
         #expect(owned.sorted() == [0, 1, 2, 3, 4, 5] && group.members.count == clients.count && group.generation > 20)
     }
 }

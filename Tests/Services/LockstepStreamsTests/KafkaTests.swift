@@ -132,6 +132,7 @@ struct KafkaTests {
             let servers = [try await tasks[0].value, try await tasks[1].value]
             defer { Task { for server in servers { await server.close() } } }
             try await body(servers, streams[0].stream("a"))
+            try await streams[0].expectInvariants()
             for node in nodes { #expect(await node.report().groups.allSatisfy { $0.replica.divergence == nil }) }
         }
     }
@@ -383,6 +384,7 @@ struct KafkaTests {
                 for frame in frames {
                     let response = await KafkaClient(servers[round % 2]).exchange(frame, isLast: true)
                     #expect(round > 0 || response != nil)
+                    try await stream.streams.expectInvariants()
                 }
             }
             let kept = try await stream.offsets()[0]

@@ -141,6 +141,7 @@ struct StreamTests {
                 let stream = try await streams[sequence % 2].stream("a", of: Int.self, partitions: 3)
                 let place = try await stream.append(sequence, id: WriteID(producer: "sensor", sequence: sequence))
                 #expect(place.offset == max(0, sequence - 4))
+                try await stream.streams.expectInvariants()
             }
             let stream = try await streams[0].stream("a", of: Int.self)
             await #expect(throws: StreamError.sequencePassed(last: 9)) {
@@ -159,6 +160,7 @@ struct StreamTests {
             let records = try await stream.records()
             for value in stride(from: 0, to: 10, by: 2) {
                 try await stream.append(contentsOf: [(nil, value), (nil, value + 1)])
+                try await stream.streams.expectInvariants()
             }
             try await eventually { try await stream.offsets() == [start..<10] }
             let expected = ["0..<\(start) removed"] + (start..<10).map { "\($0) \($0)" }
@@ -183,7 +185,9 @@ struct StreamTests {
             ] {
                 try await eventually { await nodes[0].report().prometheusText.contains("lockstep_\(line)\n") }
             }
+            try await streams.expectInvariants()
             try await streams.delete("a")
+            try await streams.expectInvariants()
             try await eventually { await nodes[0].report().groups.first { $0.name == "streams" }?.replica.entries == 0 }
         }
     }
@@ -224,6 +228,7 @@ struct StreamTests {
                 }
                 try await stream.append(contentsOf: values.map { ("\($0)", $0) })
                 try await eventually { seen.values.withLock { $0.count } >= values.upperBound }
+                try await streams[0].expectInvariants()
             }
             let first = member(0)
             try await write(0..<100, members: 1)
@@ -311,12 +316,14 @@ struct StreamTests {
             var stream = try await host()
             var places = try await stream.append(contentsOf: (0..<700).map { ("\($0)", $0) })
             try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await stream.streams.expectInvariants()
             try await cluster.crash(["a"])
             places += try await stream.append(contentsOf: (700..<1400).map { ("\($0)", $0) })
             try await cluster.restart()
             stream = try await host()
             try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
             places.append(try await stream.append(1400))
+            try await stream.streams.expectInvariants()
             let expected = Dictionary(grouping: places.enumerated(), by: \.element.partition).mapValues {
                 $0.map { "\($1.offset) \($0)" }
             }
@@ -326,6 +333,7 @@ struct StreamTests {
             try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
             let twice = expected.mapValues { $0 + $0 }
             #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 2802) } == twice)
+            try await stream.streams.expectInvariants()
         }
     }
 

@@ -1,18 +1,6 @@
 import FoundationEssentials
 import Lockstep
 
-/// The place at which a reader begins in each partition.
-public enum StreamStart: Sendable {
-    /// The oldest record that is kept.
-    case earliest
-    /// The next record that is appended.
-    case latest
-    /// The first record whose time is not before this time; the next record if there is none.
-    case time(Timestamp)
-    /// An offset for each partition, by the partition's index. The other partitions begin at their oldest record.
-    case offsets([Int: Int])
-}
-
 /// A stream of typed records in partitions. Each partition numbers its records from 0, without gaps, and all readers see the same order.
 ///
 /// After the stream is deleted, appending and reading throw ``StreamError/noSuchStream(_:)``, even if a new stream has its name.
@@ -63,19 +51,20 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     @discardableResult
     public func append(contentsOf records: [(key: String?, value: Value)]) async throws -> [RecordID] {
         let time = Self.now
-        let withoutKey = Int.random(in: 0..<partitionCount)
+        let partitionWithoutKey = Int.random(in: 0..<partitionCount)
         var batches = [Int: [RawRecord]]()
+        // Until the batches are stored, the offsets count from the start of each batch.
         var places = [RecordID]()
         for (key, value) in records {
-            let partition = key.map(partition(for:)) ?? withoutKey
+            let partition = key.map(partition(for:)) ?? partitionWithoutKey
             places.append(RecordID(partition: partition, offset: batches[partition]?.count ?? 0))
             batches[partition, default: []].append(try record(value, key, [], at: time))
         }
         let appends = try batches.map { try append($0.value, to: $0.key) }
         let results = try await log.append(appends)
-        let firsts = Dictionary(
+        let baseOffsets = Dictionary(
             uniqueKeysWithValues: try zip(appends, results).map { ($0.partition.index, try $1.checked().offset) })
-        return places.map { RecordID(partition: $0.partition, offset: firsts[$0.partition, default: 0] + $0.offset) }
+        return places.map { RecordID(partition: $0.partition, offset: baseOffsets[$0.partition, default: 0] + $0.offset) }
     }
 
     private static var now: Int { Int(Date().timeIntervalSince1970 * 1000) }
@@ -95,18 +84,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Returns the partition of a key. It is the partition that Kafka's Java client chooses, by MurmurHash2.
     public func partition(for key: String) -> Int {
-        let bytes = Array(key.utf8)
-        let factor = 0x5BD1_E995 as UInt32
-        var hash = 0x9747_B28C ^ UInt32(truncatingIfNeeded: bytes.count)
-        for start in stride(from: 0, to: bytes.count, by: 4) {
-            let word = bytes[start...].prefix(4).reversed().reduce(0) { $0 << 8 | UInt32($1) }
-            let mixed = word &* factor
-            hash =
-                start + 4 <= bytes.count
-                ? (hash &* factor) ^ ((mixed ^ mixed >> 24) &* factor) : (hash ^ word) &* factor
-        }
-        hash = (hash ^ hash >> 13) &* factor
-        return Int((hash ^ hash >> 15) & 0x7FFF_FFFF) % partitionCount
+        // Java has no unsigned numbers, so Kafka clears the highest bit.
+        Int(murmurHash2(Array(key.utf8)) & 0x7FFF_FFFF) % partitionCount
     }
 
     // MARK: - Reading
@@ -129,12 +108,16 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)``.
     public func offsets() async throws -> [Range<Int>] {
-        try await search(Array(0..<partitionCount), time: -1).map { $0.start..<$0.end }
+        try await search(Array(0..<partitionCount), time: Self.noTime).map { $0.start..<$0.end }
     }
 
+    /// The time with which a search returns only the first and the next offset of each partition.
+    private static var noTime: Int { -1 }
+
     private func search(_ partitions: [Int], time: Int) async throws -> [PartitionResult] {
-        try await log.search(partitions.map { PartitionName(name, $0) }, times: partitions.map { _ in time }).map {
-            result in
+        let names = partitions.map { PartitionName(name, $0) }
+        let results = try await log.search(names, times: Array(repeating: time, count: names.count))
+        return try results.map { result in
             guard result.stream == number else { throw StreamError.noSuchStream(name) }
             return try result.checked()
         }
@@ -142,9 +125,11 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Returns the first offset to read in each of some partitions.
     private func resolve(_ start: StreamStart, in partitions: [Int]) async throws -> [Int: Int] {
-        let time =
-            if case .time(let time) = start { max(0, Int((time + .nanoseconds(999_999)).nanoseconds / 1_000_000)) } else
-            { -1 }
+        var time = Self.noTime
+        if case .time(let timestamp) = start {
+            // Records have whole milliseconds. The time is rounded up, so that no earlier record is read.
+            time = max(0, Int((timestamp + .nanoseconds(999_999)).nanoseconds / 1_000_000))
+        }
         let results = try await search(partitions, time: time)
         let offsets = try zip(partitions, results).map { partition, result in
             let offset =
@@ -192,12 +177,4 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Removes the consumer of ``addConsumer(_:from:calling:)`` with its positions, if there is one. Up to 256 further calls may arrive.
     public func removeConsumer(_ consumer: String) async throws { try await log.removeActor(consumer, from: name) }
-}
-
-extension PartitionResult {
-    /// Returns the result, or throws its error.
-    func checked() throws(StreamError) -> PartitionResult {
-        if let error { throw error }
-        return self
-    }
 }

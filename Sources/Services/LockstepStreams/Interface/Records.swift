@@ -12,8 +12,15 @@ import Lockstep
 /// }
 /// ```
 public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
+    /// The most bytes that one query fetches from one partition, so that several partitions share a query.
+    private static var partitionBytesMax: Int { 256 << 10 }
+    /// The most bytes that one query fetches. The iterator keeps them all until the program has read them.
+    private static var fetchBytesMax: Int { 1 << 20 }
+
     let log: StreamLog.Handle
+    /// The name of the stream.
     let name: String
+    /// The number of the stream, which a later stream of the same name does not have.
     let number: Int
     /// The first offset of each partition.
     let offsets: [Int: Int]
@@ -29,7 +36,9 @@ public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
         /// The offset of each partition after the events in `ready`.
         fileprivate var offsets: [Int: Int]
         fileprivate var changes: Changes<StreamLog>.Iterator
+        /// The events that have been read from the log, and not returned yet.
         var ready: Deque<StreamDelivery> = []
+        /// True if the log may have records that the changes will not bring.
         fileprivate var isBehind = true
 
         /// Waits for the next event. Never returns nil.
@@ -50,7 +59,7 @@ public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
             switch try await changes.next() {
             case .change(.appended(let partition, records.number, let end, let bytes), _):
                 guard let offset = offsets[partition.index], end > offset else { break }
-                if let bytes, case let batch = try RecordBatch(bytes), batch.firstOffset <= offset {
+                if let batch = try bytes.map({ try RecordBatch($0) }), batch.baseOffset <= offset {
                     take(batch, of: partition.index)
                 } else {
                     isBehind = true
@@ -68,17 +77,16 @@ public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
         private nonisolated(nonsending) mutating func fetch() async throws {
             // In a random order, because the first partitions may use up the limit.
             let fetches = offsets.map {
-                Fetch(PartitionName(records.name, $0.key), from: $0.value, bytesMax: 256 << 10)
+                Fetch(PartitionName(records.name, $0.key), from: $0.value, bytesMax: Records.partitionBytesMax)
             }.shuffled()
             let log = records.log
-            let results = try await log.group.outlivingInterruptions { try await log.fetch(fetches, bytesMax: 1 << 20) }
+            let results = try await log.group.outlivingInterruptions { try await log.fetch(fetches, bytesMax: Records.fetchBytesMax) }
             for (fetch, result) in zip(fetches, results) {
                 let partition = fetch.partition.index
                 guard result.stream == records.number else { throw StreamError.noSuchStream(records.name) }
                 if fetch.offset < result.start {
-                    ready.append(
-                        StreamDelivery(
-                            .gap(Gap(partition: partition, offsets: fetch.offset..<result.start, reason: .removed))))
+                    let gap = Gap(partition: partition, offsets: fetch.offset..<result.start, reason: .removed)
+                    ready.append(StreamDelivery(.gap(gap)))
                     offsets[partition] = result.start
                 } else {
                     var reader = ByteReader(try result.checked().bytes[...])

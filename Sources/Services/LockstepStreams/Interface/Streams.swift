@@ -71,11 +71,10 @@ extension Node {
         -> Streams
     {
         var options = options
+        // At the memory limit, operators must still be able to free memory, and consumers to read.
         options.allowedAtMemoryLimit.formUnion([
             "delete", "discard", "setRetention", "removeRecords", "trim", "follow", "newProducer", "newMember", "join",
-            "sync",
-            "heartbeat", "leave",
-            "expireMembers", "commit", "deleteGroup", "removeActor",
+            "sync", "heartbeat", "leave", "expireMembers", "commit", "deleteGroup", "removeActor",
         ])
         return Streams(
             log: try await host(GroupID(name), options: options) { StreamLog(actorSystem: $0) }, isClient: false)

@@ -8,10 +8,17 @@ import Lockstep
 package struct ConsumerGroup: Codable, Sendable {
     /// The raw values are the names that Kafka's tools show.
     package enum Phase: String, Codable, Sendable {
-        case empty = "Empty", joining = "PreparingRebalance", assigning = "CompletingRebalance", stable = "Stable"
+        /// The group has no members.
+        case empty = "Empty"
+        /// The group waits until all members have joined again.
+        case joining = "PreparingRebalance"
+        /// A generation has begun, and the members wait for the leader's assignments.
+        case assigning = "CompletingRebalance"
+        /// Each member can get its assignment.
+        case stable = "Stable"
     }
 
-    /// A way to assign partitions, with the subscription that a member states for it.
+    /// A way to assign partitions, with the subscription that a member states for it. Kafka calls it a protocol.
     @Wire
     package struct Strategy: Codable, Sendable, Equatable {
         let name: String
@@ -25,15 +32,24 @@ package struct ConsumerGroup: Codable, Sendable {
 
     @Wire
     package struct Member: Codable, Sendable {
+        /// The longest rebalance timeout, which is all that Kafka's 32-bit field can say. A deadline then cannot overflow.
+        private static let rebalanceTimeoutMax = 1 << 31
+
         package var id: String
+        /// The name that the client has given itself, which is Kafka's `client_id`.
         package let client: String
         package let host: String
+        /// Kafka's `protocol_type`, which all members of a group must share.
         let kind: String
+        /// The strategies that the member supports, its favorite first.
         let strategies: [Strategy]
+        /// The time without a heartbeat after which the member is removed.
         let sessionTimeout: Int
+        /// The time for which a phase of a rebalance waits for the member.
         let rebalanceTimeout: Int
+        /// The member's partitions, in a format that only the members know.
         package internal(set) var assignment: [UInt8] = []
-        /// The time at which the member is removed, unless it waits or is heard.
+        /// The time at which the member is removed, unless it waits or sends a heartbeat before.
         var deadline = 0
         /// True if the member has done its part of the present phase. It sends no heartbeats then.
         var isWaiting = false
@@ -47,7 +63,7 @@ package struct ConsumerGroup: Codable, Sendable {
             self.host = host
             self.kind = kind
             self.strategies = strategies
-            self.rebalanceTimeout = min(max(rebalanceTimeout, sessionTimeout), 1 << 31)
+            self.rebalanceTimeout = min(max(rebalanceTimeout, sessionTimeout), Self.rebalanceTimeoutMax)
             self.sessionTimeout = sessionTimeout
         }
 
@@ -71,7 +87,21 @@ package struct ConsumerGroup: Codable, Sendable {
         }
     }
 
-    private static let (membersMax, memberBytesMax, strategiesMax) = (1000, 256 << 10, 16)
+    /// The most members of a group. Each heartbeat copies the group, and goes through its members.
+    private static let membersMax = 1000
+    /// The most bytes of a member's subscriptions, and of its assignment. The leader gets all subscriptions in one answer.
+    private static let memberBytesMax = 256 << 10
+    /// The bytes that each strategy counts against ``memberBytesMax``, beside its name and its subscription.
+    private static let bytesPerStrategy = 16
+    /// The most strategies of a member. Each join compares the strategies of all members.
+    private static let strategiesMax = 16
+    /// The valid session timeouts. A shorter timeout would remove members during a failover, and a dead member keeps its
+    /// partitions for the whole timeout.
+    private static let sessionTimeouts = 1000...3_600_000
+    /// The most characters of a client's name in a member's ID, because each request of the member repeats the ID.
+    private static let clientNameLengthMax = 100
+    /// The index of the leader in ``members``.
+    private static let leaderIndex = 0
 
     package private(set) var phase = Phase.empty
     package private(set) var generation = 0
@@ -85,6 +115,7 @@ package struct ConsumerGroup: Codable, Sendable {
     private var phaseDeadline = 0
     /// The history of the log in which the members have joined.
     private var history: HistoryID?
+    /// The timer that calls ``expire(at:)``.
     var alarm = Alarm()
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
@@ -93,63 +124,85 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Returns a new member's ID. It ends with the time, so that the group need not remember the IDs that it has given out.
     static func newID(for client: String, _ unique: String, at now: Int) -> String {
-        "\(client.prefix(100))-\(unique)-\(now)"
+        "\(client.prefix(clientNameLengthMax))-\(unique)-\(now)"
     }
 
-    /// Lets a member join, and returns the first generation that can be the answer.
+    /// Returns true if ``newID(for:_:at:)`` has made an ID after a time.
+    private static func isIssued(_ id: String, after time: Int) -> Bool {
+        guard let suffix = id.split(separator: "-").last, let issued = Int(suffix) else { return false }
+        return issued > time
+    }
+
+    /// Lets a member join, and returns the first generation that can be the answer to that member.
     mutating func join(_ joiner: Member, at now: Int) throws(StreamError) -> Int {
-        let index = members.firstIndex { $0.id == joiner.id }
-        let others = members.filter { $0.id != joiner.id }
-        guard (1000...3_600_000).contains(joiner.sessionTimeout) else { throw .invalidSessionTimeout }
+        let knownIndex = members.firstIndex { $0.id == joiner.id }
+        try checkAdmission(of: joiner, isKnown: knownIndex != nil, at: now)
+        if let knownIndex, repeatsJoin(joiner, at: knownIndex) {
+            members[knownIndex].deadline = now + joiner.sessionTimeout
+            return generation
+        }
+        let index = knownIndex ?? members.count
+        if knownIndex == nil { members.append(joiner) } else { members[index] = joiner }
+        kind = joiner.kind
+        if phase != .joining { begin(.joining, at: now) }
+        members[index].isWaiting = true
+        let nextGeneration = generation + 1
+        beginGenerationIfAllJoined(at: now)
+        return nextGeneration
+    }
+
+    private func checkAdmission(of joiner: Member, isKnown: Bool, at now: Int) throws(StreamError) {
+        guard Self.sessionTimeouts.contains(joiner.sessionTimeout) else { throw .invalidSessionTimeout }
         // The ID of a member that was removed for its silence is older than its session timeout.
-        let issued = joiner.id.split(separator: "-").last.flatMap { Int($0) } ?? .min
-        guard index != nil || issued > now - joiner.sessionTimeout else { throw .unknownMember }
+        guard isKnown || Self.isIssued(joiner.id, after: now - joiner.sessionTimeout) else { throw .unknownMember }
         guard joiner.strategies.count <= Self.strategiesMax else {
             throw .limitReached("strategies of a member", limit: Self.strategiesMax)
         }
+        let others = members.filter { $0.id != joiner.id }
         guard others.count < Self.membersMax else {
             throw .limitReached("members of a consumer group", limit: Self.membersMax)
         }
-        guard
-            joiner.strategies.reduce(0, { $0 + $1.subscription.count + $1.name.utf8.count + 16 }) <= Self.memberBytesMax
-        else {
+        let byteCount = joiner.strategies.reduce(0) { sum, strategy in
+            sum + strategy.subscription.count + strategy.name.utf8.count + Self.bytesPerStrategy
+        }
+        guard byteCount <= Self.memberBytesMax else {
             throw .limitReached("bytes of a subscription", limit: Self.memberBytesMax)
         }
-        guard others.isEmpty || joiner.kind == kind, Self.strategy(of: [joiner] + others) != nil else {
-            throw .incompatibleMember
+        let hasSameKind = others.isEmpty || joiner.kind == kind
+        guard hasSameKind, Self.commonStrategy(of: [joiner] + others) != nil else { throw .incompatibleMember }
+    }
+
+    /// Returns true if a member joins again only because it has lost the answer. Such a join begins no rebalance.
+    private func repeatsJoin(_ joiner: Member, at index: Int) -> Bool {
+        guard members[index].strategies == joiner.strategies else { return false }
+        switch phase {
+        case .empty, .joining: return false
+        case .assigning: return true
+        // The leader of a stable group joins to ask for a new assignment.
+        case .stable: return index != Self.leaderIndex
         }
-        // A member that has lost the answer gets it again. The leader of a stable group joins to ask for a new assignment.
-        if let index, members[index].strategies == joiner.strategies,
-            phase == .assigning || phase == .stable && index > 0
-        {
-            members[index].deadline = now + joiner.sessionTimeout
-            return generation
-        }
-        if let index { members[index] = joiner } else { members.append(joiner) }
-        kind = joiner.kind
-        if phase != .joining { begin(.joining, at: now) }
-        members[index ?? members.count - 1].isWaiting = true
-        defer { finishJoining(at: now) }
-        return generation + 1
     }
 
     /// Returns the first member's favorite among the strategies that all members have.
-    private static func strategy(of members: [Member]) -> String? {
+    private static func commonStrategy(of members: [Member]) -> String? {
         members.first?.strategies.map(\.name).first { name in members.allSatisfy { $0.subscription(for: name) != nil } }
     }
 
+    /// Begins a phase. The members that have waited get a whole session timeout for their next request.
     private mutating func begin(_ next: Phase, at now: Int) {
         phase = next
         phaseDeadline = now + (members.map(\.rebalanceTimeout).max() ?? 0)
-        for index in members.indices where exchange(&members[index].isWaiting, with: false) {
+        for index in members.indices where members[index].isWaiting {
+            members[index].isWaiting = false
             members[index].deadline = now + members[index].sessionTimeout
         }
     }
 
-    private mutating func finishJoining(at now: Int) {
+    private mutating func beginGenerationIfAllJoined(at now: Int) {
         guard members.allSatisfy(\.isWaiting) else { return }
+        // Kafka's `generation_id` has 32 bits, and a negative value means no generation.
         generation = (generation + 1) & Int(Int32.max)
-        strategy = Self.strategy(of: members) ?? ""
+        strategy = Self.commonStrategy(of: members) ?? ""
         for index in members.indices { members[index].assignment = [] }
         begin(members.isEmpty ? .empty : .assigning, at: now)
     }
@@ -160,7 +213,7 @@ package struct ConsumerGroup: Codable, Sendable {
         guard generation >= joined.generation else { return nil }
         guard phase != .joining else { throw .rebalancing }
         var seen = self
-        if index > 0 { seen.members.removeLast(members.count - 1) }
+        if index != Self.leaderIndex { seen.members = [members[Self.leaderIndex]] }
         return seen
     }
 
@@ -174,7 +227,7 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Notes that a member is alive, and returns its index.
     @discardableResult
-    mutating func hear(_ membership: Membership, at now: Int) throws(StreamError) -> Int {
+    mutating func noteAlive(_ membership: Membership, at now: Int) throws(StreamError) -> Int {
         let index = try index(of: membership)
         members[index].deadline = now + members[index].sessionTimeout
         return index
@@ -185,10 +238,10 @@ package struct ConsumerGroup: Codable, Sendable {
         guard assignments.anyOrder.allSatisfy({ $0.value.count <= Self.memberBytesMax }) else {
             throw .limitReached("bytes of an assignment", limit: Self.memberBytesMax)
         }
-        let index = try hear(membership, at: now)
+        let index = try noteAlive(membership, at: now)
         guard phase == .assigning else { return }
         members[index].isWaiting = true
-        guard index == 0 else { return }
+        guard index == Self.leaderIndex else { return }
         for index in members.indices { members[index].assignment = assignments[members[index].id] ?? [] }
         begin(.stable, at: now)
     }
@@ -202,8 +255,9 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Throws unless a member may commit positions. A caller that is no member may commit while the group has no members.
     mutating func allowCommit(by membership: Membership, at now: Int) throws(StreamError) {
-        guard membership.generation >= 0 || phase != .empty else { return }
-        try hear(membership, at: now)
+        let isOutsider = membership.generation < 0
+        if isOutsider, phase == .empty { return }
+        try noteAlive(membership, at: now)
         guard phase != .assigning else { throw .rebalancing }
     }
 
@@ -214,15 +268,23 @@ package struct ConsumerGroup: Codable, Sendable {
         remove([id], at: now)
     }
 
+    /// Returns the time at which a member is removed; nil while the member waits for the others.
     private func deadline(of member: Member) -> Int? {
-        member.isWaiting ? nil : min(member.deadline, phase == .stable ? .max : phaseDeadline)
+        guard !member.isWaiting else { return nil }
+        return phase == .stable ? member.deadline : min(member.deadline, phaseDeadline)
     }
 
     /// The time at which ``expire(at:)`` has work; nil if no member can be late.
     var nextDeadline: Int? { members.compactMap(deadline).min() }
 
     /// Removes the members that are silent, or delay a rebalance.
-    mutating func expire(at now: Int) { remove(members.filter { deadline(of: $0) ?? .max <= now }.map(\.id), at: now) }
+    mutating func expire(at now: Int) {
+        let late = members.filter { member in
+            guard let deadline = deadline(of: member) else { return false }
+            return deadline <= now
+        }
+        remove(late.map(\.id), at: now)
+    }
 
     /// Removes all members, so that they join again and go on from the committed positions.
     mutating func removeMembers(at now: Int) { remove(members.map(\.id), at: now) }
@@ -236,11 +298,13 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Removes all members if the log has been restored, because their offsets may lie beyond new records.
     mutating func enter(_ history: HistoryID?, at now: Int) {
-        if exchange(&self.history, with: history) != history { removeMembers(at: now) }
+        guard history != self.history else { return }
+        self.history = history
+        removeMembers(at: now)
     }
 
-    /// Gives all members their whole time again, after an outage in which no member could be heard.
-    mutating func forgive(at now: Int) {
+    /// Gives all members their whole time again, after an outage in which no heartbeat could arrive.
+    mutating func extendDeadlines(at now: Int) {
         for index in members.indices { members[index].deadline = now + members[index].sessionTimeout }
         phaseDeadline = max(phaseDeadline, members.map(\.deadline).max() ?? 0)
     }
@@ -249,68 +313,36 @@ package struct ConsumerGroup: Codable, Sendable {
         guard !ids.isEmpty else { return }
         members.removeAll { ids.contains($0.id) }
         if phase != .joining { begin(.joining, at: now) }
-        finishJoining(at: now)
-    }
-}
-
-/// A timer of the log, with the time for which it was set.
-@Wire
-struct Alarm: Codable, Sendable {
-    var timer: EffectID?
-    /// The milliseconds since 1970.
-    var time = Int.max
-}
-
-/// The place of a consumer group in a partition.
-@Wire
-struct PositionKey: Codable, Sendable, Comparable {
-    let stream: Int
-    let group: String
-    let partition: Int
-
-    init(_ id: PartitionID, _ group: String) {
-        stream = id.stream
-        self.group = group
-        partition = id.index
+        beginGenerationIfAllJoined(at: now)
     }
 
-    static func < (one: Self, other: Self) -> Bool {
-        (one.stream, one.group, one.partition) < (other.stream, other.group, other.partition)
+    // MARK: - Invariants
+
+    /// Returns a sentence for each broken invariant of the group.
+    func checkInvariants() -> [String] {
+        var violations: [String] = []
+        func require(_ condition: Bool, _ violation: @autoclosure () -> String) {
+            if !condition { violations.append(violation()) }
+        }
+        require(Set(members.map(\.id)).count == members.count, "Two members have the same ID.")
+        require(members.isEmpty == (phase == .empty), "The phase is \(phase), with \(members.count) members.")
+        require(members.allSatisfy { $0.kind == kind }, "A member is not of the kind \"\(kind)\".")
+        switch phase {
+        case .empty:
+            break
+        case .joining:
+            require(!members.allSatisfy(\.isWaiting), "All members have joined, but no generation has begun.")
+        case .assigning:
+            require(members.first?.isWaiting != true, "The leader waits for its own assignments.")
+            require(members.allSatisfy(\.assignment.isEmpty), "A member has an assignment of an earlier generation.")
+        case .stable:
+            require(!members.contains(where: \.isWaiting), "A member of a stable group waits, and would never expire.")
+        }
+        if phase == .assigning || phase == .stable {
+            require(
+                members.allSatisfy { $0.subscription(for: strategy) != nil },
+                "A member does not support the strategy \"\(strategy)\".")
+        }
+        return violations
     }
-}
-
-/// The offset of the next record that a consumer group reads, with a note of the consumer.
-@Wire
-package struct Position: Codable, Sendable {
-    package let partition: PartitionName
-    package let offset: Int
-    package let note: String
-
-    package init(_ partition: PartitionName, offset: Int, note: String = "") {
-        self.partition = partition
-        self.offset = offset
-        self.note = note
-    }
-}
-
-/// An actor to which the log itself passes the records of a stream.
-@Wire
-struct ActorConsumer: Codable, Sendable {
-    @Wire
-    struct Key: Codable, Sendable, Comparable {
-        let stream: Int
-        let name: String
-
-        static func < (one: Self, other: Self) -> Bool { (one.stream, one.name) < (other.stream, other.name) }
-    }
-
-    var callback: Callback<StreamDelivery>
-    /// For each partition, the first offset that is not in the outbox yet.
-    var offsets: [Int]
-    /// For each partition, the bytes of the records before that offset in their batch, or 0.
-    var places: [Int]
-    /// The number of calls that are on their way. The next calls are made when all these have run.
-    var inFlight = 0
-    /// The partition with which the next calls begin, so that no partition waits for ever.
-    var turn = 0
 }

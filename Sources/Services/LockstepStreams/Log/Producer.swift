@@ -11,14 +11,18 @@ struct ProducerKey: Codable, Sendable, Hashable {
 /// The last batches of a producer in one partition, by which a repeated batch is recognized.
 @Wire
 struct Producer: Codable, Sendable {
+    /// A batch that the producer has stored.
     @Wire
     struct Written: Codable, Sendable {
+        /// The sequence number of the first record.
         let sequence: Int
+        /// The number of records.
         let count: Int
+        /// The offset of the first record.
         let offset: Int
     }
 
-    /// The number of batches that a Kafka producer may have on their way.
+    /// The number of batches that are remembered. Kafka lets an idempotent producer have five unanswered requests.
     private static let recentCount = 5
 
     private var epoch = 0
@@ -26,25 +30,29 @@ struct Producer: Codable, Sendable {
     /// The time of the last batch, in milliseconds since 1970.
     private(set) var lastActive = 0
 
+    /// The offset after the producer's last record; nil if the producer has stored none.
+    var endOffset: Int? { recent.last.map { $0.offset + $0.count } }
+
     /// Notes the batch of a Kafka producer, whose sequence numbers count its records without gaps.
     ///
     /// - Parameters:
     ///   - mayBeForgotten: True if the producer may have earlier batches that this value does not show.
-    ///   - historyBegan: The time of the last restore. The first batch after it may follow lost batches.
-    /// - Returns: The offset that the batch has already; nil for a new batch.
-    mutating func note(_ batch: Written, epoch: Int, mayBeForgotten: Bool, historyBegan: Int = 0, at time: Int)
+    ///   - historyBegan: The time of the last restore. The first batch after a restore may follow batches that were lost.
+    /// - Returns: The offset at which a repeated batch was stored; nil for a new batch.
+    mutating func note(_ batch: Written, epoch: Int, mayBeForgotten: Bool, historyBegan: Int, at time: Int)
         throws(StreamError) -> Int?
     {
         guard epoch >= self.epoch else { throw .staleEpoch }
+        // Each epoch counts from 0.
         let earlier = epoch == self.epoch ? recent : []
-        if let same = earlier.first(where: { ($0.sequence, $0.count) == (batch.sequence, batch.count) }) {
-            return same.offset
+        if let original = earlier.first(where: { $0.sequence == batch.sequence && $0.count == batch.count }) {
+            return original.offset
         }
+        // Kafka's sequence numbers wrap around from the greatest 32-bit number to 0.
         let expected = earlier.last.map { ($0.sequence + $0.count) & Int(Int32.max) } ?? 0
-        let allowsGap = recent.isEmpty ? mayBeForgotten : lastActive < historyBegan
-        guard batch.sequence == expected || allowsGap && batch.sequence > expected else {
-            throw .outOfOrder(sequence: batch.sequence, expected: expected)
-        }
+        let mayHaveLostBatches = recent.isEmpty ? mayBeForgotten : lastActive < historyBegan
+        let isInOrder = mayHaveLostBatches ? batch.sequence >= expected : batch.sequence == expected
+        guard isInOrder else { throw .outOfOrder(sequence: batch.sequence, expected: expected) }
         self.epoch = epoch
         recent = earlier.suffix(Self.recentCount - 1) + [batch]
         lastActive = time
@@ -53,7 +61,7 @@ struct Producer: Codable, Sendable {
 
     /// Notes the batch of a Swift producer, whose sequence numbers only have to rise. Returns the offset of a repeated batch.
     mutating func note(_ batch: Written, at time: Int) throws(StreamError) -> Int? {
-        if let same = recent.first(where: { $0.sequence == batch.sequence }) { return same.offset }
+        if let original = recent.first(where: { $0.sequence == batch.sequence }) { return original.offset }
         if let last = recent.last?.sequence, batch.sequence < last { throw .sequencePassed(last: last) }
         recent = recent.suffix(Self.recentCount - 1) + [batch]
         lastActive = time

@@ -15,49 +15,53 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         case rebalancing(group: String)
     }
 
-    private static let (streamsMax, partitionsMax, allPartitionsMax) = (10_000, 1024, 100_000)
-    private static let (groupsMax, positionsMax, actorsMax, producersMax) = (100_000, 1_000_000, 1000, 100_000)
-    /// The most entries that one update removes. A timer removes the rest.
-    private static let removalsMax = 2000
-
+    /// The streams by their names.
     private var streams = ReplicatedSortedMap<String, StreamDescription>()
     private var partitions = ReplicatedMap<PartitionID, Partition>()
+    /// The batches of all partitions. The batches of a deleted stream stay until ``discard(_:)`` removes them.
     private var batches = ReplicatedSortedMap<BatchKey, StoredBatch>()
     private var producers = ReplicatedMap<ProducerKey, Producer>()
+    /// The consumer groups that have members or positions, by their names.
     private var groups = ReplicatedSortedMap<String, ConsumerGroup>()
+    /// The committed positions of all groups. The positions in a deleted stream stay until ``discard(_:)`` removes them.
     private var positions = ReplicatedSortedMap<PositionKey, Position>()
     private var actors = ReplicatedSortedMap<ActorConsumer.Key, ActorConsumer>()
-    /// The last call of each actor that has calls on their way.
+    /// The last call of each actor that has calls in the outbox.
     private var lastCalls = ReplicatedMap<EffectID, ActorConsumer.Key>()
-    /// The clients that read each stream. Only they receive its changes.
+    /// The clients that read each stream, by the stream's number. Only these clients receive the stream's changes.
     private var followers = ReplicatedSortedMap<Int, [SessionKey]>()
+    /// The number of the stream that was created last.
     private var lastStream = 0
+    /// The greatest number that a Kafka producer may have been given.
     private var lastProducer = 0
     /// The log may have forgotten batches of the producers up to this number.
     private var lastForgottenProducer = 0
     /// The last producer at the last deletion. A later stream may have the name of a stream in which these producers have written.
     private var lastProducerAtDeletion = 0
 
-    /// The history in which a producer was last heard, and the time at which the first producer was heard in it.
+    /// The history in which the last call of a producer has run. A restore begins a new history.
     private var producerHistory: HistoryID?
+    /// The time of the first call of a producer in ``producerHistory``.
     private var producerHistoryBegan = 0
 
     private var now: Int { context.now.milliseconds }
 
+    private var nowInMicroseconds: Int { Int(context.now.nanoseconds / 1000) }
+
     // MARK: - Streams
 
-    /// Creates a stream. With `isTrial` it only throws the errors of that.
+    /// Creates a stream, and returns its description. With `isTrial` the method makes all checks, and creates nothing.
     package distributed func create(_ name: String, partitionCount: Int, _ retention: Retention, isTrial: Bool) throws
         -> StreamDescription
     {
         guard streams[name] == nil else { throw StreamError.streamExists(name) }
         guard StreamDescription.isValid(name) else { throw StreamError.invalidName(name) }
-        guard (1...Self.partitionsMax).contains(partitionCount) else {
+        guard (1...LogLimits.partitionsPerStreamMax).contains(partitionCount) else {
             throw StreamError.invalidPartitionCount(partitionCount)
         }
-        guard streams.count < Self.streamsMax else { throw StreamError.limitReached("streams", limit: Self.streamsMax) }
-        guard partitions.count + partitionCount <= Self.allPartitionsMax else {
-            throw StreamError.limitReached("partitions", limit: Self.allPartitionsMax)
+        guard streams.count < LogLimits.streamsMax else { throw StreamError.limitReached("streams", limit: LogLimits.streamsMax) }
+        guard partitions.count + partitionCount <= LogLimits.partitionsMax else {
+            throw StreamError.limitReached("partitions", limit: LogLimits.partitionsMax)
         }
         try retention.check()
         let stream = StreamDescription(
@@ -70,12 +74,14 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         return stream
     }
 
+    /// Changes the retention of a stream, and applies the new retention to the stored records.
     package distributed func setRetention(of name: String, to retention: Retention) throws {
         try retention.check()
         streams[try stream(name).name]?.retention = retention
         try trim(name, at: now)
     }
 
+    /// Deletes a stream at once, and leaves its batches and positions to a timer.
     package distributed func delete(_ name: String) throws {
         let stream = try stream(name)
         try after(.zero).discard(stream.number)
@@ -91,23 +97,25 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
     }
 
-    /// Removes some batches and positions of a deleted stream.
+    /// Removes some batches and positions of the deleted stream with a number, and sets a timer for the rest.
     distributed func discard(_ number: Int) throws {
         let first = PartitionID(stream: number, index: 0)
         let end = PartitionID(stream: number &+ 1, index: 0)
+        // Any client can call this method, with the number of a living stream or with a number that overflows.
         guard first < end, partitions[first] == nil else { return }
-        let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(Self.removalsMax).map(\.key)
-        let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(Self.removalsMax).map(\.key)
+        let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(LogLimits.removalsMax).map(\.key)
+        let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(LogLimits.removalsMax).map(\.key)
         for key in batchKeys { batches[key] = nil }
         for key in positionKeys {
             positions[key] = nil
             // The group exists, and the limits on groups and streams leave room for its timer, so the change cannot fail.
             try? change(key.group) { $0.positionCount -= 1 }
         }
-        if max(batchKeys.count, positionKeys.count) == Self.removalsMax { try after(.zero).discard(number) }
+        let mayHaveMore = max(batchKeys.count, positionKeys.count) == LogLimits.removalsMax
+        if mayHaveMore { try after(.zero).discard(number) }
     }
 
-    /// Returns those of some streams that exist, or all streams.
+    /// Returns the streams with some names, without the names that have no stream. For nil it returns all streams.
     @Query package distributed func describe(_ names: [String]?) -> [StreamDescription] {
         names?.compactMap { streams[$0] } ?? streams.map(\.value)
     }
@@ -132,7 +140,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             result.end = partition.end
             try body(id, partition, &result)
         } catch {
-            result.error = error as? StreamError ?? .limitReached("timers", limit: 1_000_000)
+            // The only other error is that of a timer for which the group has no room.
+            result.error = error as? StreamError ?? .limitReached("timers", limit: LogLimits.timersMax)
         }
         return result
     }
@@ -142,89 +151,108 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     /// Returns a number for an idempotent producer. It is a time, so that it does not repeat after a restore.
     package distributed func newProducer() -> Int {
         noteHistory()
-        lastProducer = max(lastProducer + 1, Int(context.now.nanoseconds / 1000))
+        lastProducer = max(lastProducer + 1, nowInMicroseconds)
         return lastProducer
     }
 
-    /// After a restore, every earlier producer may have written batches that the log has lost.
+    /// Notes a restore, after which every earlier producer may have written batches that the log has lost.
     private func noteHistory() {
-        guard lastProducer == 0 || producerHistory != context.history else { return }
-        lastProducer = max(lastProducer, Int(context.now.nanoseconds / 1000))
+        let isFirstProducer = lastProducer == 0
+        guard isFirstProducer || producerHistory != context.history else { return }
+        lastProducer = max(lastProducer, nowInMicroseconds)
         producerHistoryBegan = now
         lastForgottenProducer = lastProducer
         producerHistory = context.history
     }
 
+    /// Stores batches, and returns a result for each. A batch that its producer has sent before gets its first offset again.
     package distributed func append(_ appends: [Append]) -> [PartitionResult] {
         appends.map { append in
             result(for: append.partition) { id, partition, result in
-                guard append.stream ?? id.stream == id.stream else {
+                if let expected = append.stream, expected != id.stream {
                     throw StreamError.noSuchStream(append.partition.stream)
                 }
                 let batch = try RecordBatch(append.batch)
-                let earlier = try noteProducer(of: batch, append, in: id, at: partition.end)
-                result.offset = earlier ?? partition.end
-                if earlier == nil { store(append, batch, in: id, partition) }
+                if let storedOffset = try noteProducer(of: batch, append, in: id, at: partition.end) {
+                    result.offset = storedOffset
+                } else {
+                    result.offset = partition.end
+                    store(append, batch, in: id, partition)
+                }
             }
         }
     }
 
-    /// Returns the offset of a batch that its producer has sent before.
+    /// Notes a batch in the sequence of its producer. Returns the offset of a repeated batch; nil for a batch that is to be stored.
     private func noteProducer(of batch: RecordBatch, _ append: Append, in id: PartitionID, at offset: Int) throws
         -> Int?
     {
-        let write = append.id
-        guard let sequence = write?.sequence ?? batch.producer?.sequence else { return nil }
+        guard let sequence = append.id?.sequence ?? batch.producer?.baseSequence else { return nil }
         noteHistory()
-        let key = ProducerKey(partition: id, number: batch.producer?.id, name: write?.producer)
-        let written = Producer.Written(sequence: sequence, count: batch.count, offset: offset)
-        let lastUnknown = max(lastForgottenProducer, streams[append.partition.stream]?.lastEarlierProducer ?? 0)
+        let key = ProducerKey(partition: id, number: batch.producer?.producerID, name: append.id?.producer)
+        let written = Producer.Written(sequence: sequence, count: batch.recordCount, offset: offset)
         var producer = producers[key] ?? Producer()
-        let earlier =
-            if let (number, epoch, _) = batch.producer, write == nil {
-                try producer.note(
-                    written, epoch: epoch, mayBeForgotten: number <= lastUnknown || number > lastProducer,
-                    historyBegan: producerHistoryBegan, at: now)
-            } else {
-                try producer.note(written, at: now)
-            }
+        let storedOffset: Int?
+        if append.id == nil, let identity = batch.producer {
+            storedOffset = try producer.note(
+                written, epoch: identity.producerEpoch,
+                mayBeForgotten: mayHaveForgotten(identity.producerID, in: append.partition.stream),
+                historyBegan: producerHistoryBegan, at: now)
+        } else {
+            storedOffset = try producer.note(written, at: now)
+        }
         producers[key] = producer
-        if producers.count > Self.producersMax { forgetIdleProducer() }
-        return earlier
+        if producers.count > LogLimits.producersMax { forgetIdleProducer() }
+        return storedOffset
+    }
+
+    /// Returns true if a Kafka producer may have written batches to a stream of some name, of which the log knows nothing.
+    private func mayHaveForgotten(_ producer: Int, in streamName: String) -> Bool {
+        let lastBeforeStream = streams[streamName]?.lastEarlierProducer ?? 0
+        let isOld = producer <= max(lastForgottenProducer, lastBeforeStream)
+        let isFromAnotherLog = producer > lastProducer
+        return isOld || isFromAnotherLog
     }
 
     /// Forgets the producer that has been idle longest, among some that follow each other in the order of their hashes.
     private func forgetIdleProducer() {
-        let start = Int(context.random.next() % UInt64(producers.count - 32))
-        let sample = (start..<start + 32).map { producers[ReplicatedIndex(rank: $0)] }
+        let start = Int(context.random.next() % UInt64(producers.count - LogLimits.producerSampleSize))
+        let sample = (start..<start + LogLimits.producerSampleSize).map { producers[ReplicatedIndex(rank: $0)] }
         guard let idle = sample.min(by: { $0.value.lastActive < $1.value.lastActive })?.key else { return }
         producers[idle] = nil
-        lastForgottenProducer = max(lastForgottenProducer, min(idle.number ?? 0, lastProducer))
+        if let number = idle.number { lastForgottenProducer = max(lastForgottenProducer, min(number, lastProducer)) }
     }
 
+    /// Adds a batch to a partition, tells the readers, and applies the retention.
     private func store(_ append: Append, _ batch: RecordBatch, in id: PartitionID, _ before: Partition) {
         guard let stream = streams[append.partition.stream] else { return }
         var partition = before
         var bytes = append.batch
-        bytes.overwrite(0..<8, with: partition.end)
-        partition.end += batch.count
+        bytes.overwrite(RecordBatch.Field.baseOffset, with: partition.end)
+        partition.end += batch.recordCount
         partition.byteCount += bytes.count
-        partition.latestTime = max(partition.latestTime, batch.latestTime)
+        partition.latestTime = max(partition.latestTime, batch.maxTimestamp)
         batches[BatchKey(id, end: partition.end)] = StoredBatch(
             bytes: bytes, arrival: now, latestTime: partition.latestTime)
         partitions[id] = partition
+
+        let smallBatch = bytes.count <= LogLimits.publishedBatchBytesMax ? bytes : nil
         publish(
-            .appended(
-                append.partition, stream: id.stream, end: partition.end, batch: bytes.count <= 16 << 10 ? bytes : nil),
+            .appended(append.partition, stream: id.stream, end: partition.end, batch: smallBatch),
             to: Set(followers[id.stream] ?? []))
         for key in actorKeys(of: id.stream) { feed(key) }
-        var budget = Self.removalsMax
+
+        let retention = stream.retention.inEffect
         let isTooLarge =
-            partition.end - partition.start > stream.retention.inEffect.records ?? .max
-            || partition.byteCount > stream.retention.inEffect.bytes ?? .max
-        guard isTooLarge || before.byteCount == 0 else { return }
+            retention.isExceeded(byRecords: partition.end - partition.start)
+            || retention.isExceeded(byBytes: partition.byteCount)
+        // An empty partition has no timer for the age of its records yet.
+        let wasEmpty = before.byteCount == 0
+        guard isTooLarge || wasEmpty else { return }
+        var budget = LogLimits.removalsMax
+        let nextTrim = trim(id, to: retention, budget: &budget)
         // Without a timer the batch is stored all the same, and the next batch tries again.
-        try? setAlarm(of: stream.name, by: trim(id, to: stream.retention.inEffect, budget: &budget))
+        try? setAlarm(of: stream.name, by: nextTrim)
     }
 
     // MARK: - Retention
@@ -243,38 +271,41 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
     }
 
-    /// Applies the retention to all partitions of a stream. `time` is that for which the timer was set.
+    /// Applies the retention to all partitions of a stream. The stream's timer calls this with the time for which it was set.
     distributed func trim(_ name: String, at time: Int) throws {
         guard let stream = streams[name] else { return }
         if stream.alarm.time == time { streams[name]?.alarm = Alarm() }
-        var budget = Self.removalsMax
-        try setAlarm(
-            of: name,
-            by: stream.partitions.compactMap { trim($0, to: stream.retention.inEffect, budget: &budget) }.min())
+        var budget = LogLimits.removalsMax
+        let nextTrims = stream.partitions.compactMap { trim($0, to: stream.retention.inEffect, budget: &budget) }
+        try setAlarm(of: name, by: nextTrims.min())
     }
 
-    /// Removes the first batches of a partition, and returns the time at which the partition needs that again.
+    /// Removes the oldest batches of a partition, and returns the time at which the partition needs that again; nil for never.
+    ///
+    /// - Parameter budget: The number of batches that this update may still remove.
     private func trim(_ id: PartitionID, to retention: Retention, budget: inout Int) -> Int? {
         guard var partition = partitions[id], partition.byteCount > 0 else { return nil }
         defer { partitions[id] = partition }
-        partition.start = max(partition.start, partition.end - (retention.records ?? partition.end))
+        if let recordsMax = retention.records { partition.start = max(partition.start, partition.end - recordsMax) }
         while let (key, batch) = batches(of: id, from: 0).first {
             let expiry = retention.age.map { batch.arrival + $0.wholeMilliseconds }
-            let isBeyondSize = partition.byteCount > retention.bytes ?? .max && key.end < partition.end
-            // Batches expire together, at most once a second.
-            guard key.end <= partition.start || isBeyondSize || expiry ?? .max <= now else {
-                return expiry.map { max($0, now + 1000) }
+            let hasExpired = expiry.map { $0 <= now } ?? false
+            let isBeforeStart = key.end <= partition.start
+            let isNewest = key.end == partition.end
+            let isBeyondSize = retention.isExceeded(byBytes: partition.byteCount) && !isNewest
+            guard isBeforeStart || isBeyondSize || hasExpired else {
+                return expiry.map { max($0, now + LogLimits.expiryInterval) }
             }
             guard budget > 0 else { return now }
+            budget -= 1
             batches[key] = nil
-            budget = budget - 1
-            (partition.start, partition.byteCount) = (
-                max(partition.start, key.end), partition.byteCount - batch.bytes.count
-            )
+            partition.start = max(partition.start, key.end)
+            partition.byteCount -= batch.bytes.count
         }
         return nil
     }
 
+    /// Makes the timer of a stream fire no later than a time. Does nothing for nil.
     private func setAlarm(of name: String, by time: Int?) throws {
         guard let time, let alarm = streams[name]?.alarm, time < alarm.time else { return }
         let timer = try after(.milliseconds(time - now)).trim(name, at: time)
@@ -291,6 +322,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns whole batches, of at most `bytesMax` together. The first batch of a partition may begin before its offset.
     @Query package distributed func fetch(_ fetches: [Fetch], bytesMax: Int) -> [PartitionResult] {
+        let totalMax = min(bytesMax, RecordBatch.bytesMax)
         var total = 0
         return fetches.map { fetch in
             result(for: fetch.partition) { id, partition, result in
@@ -298,13 +330,11 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                     throw StreamError.offsetOutOfRange(fetch.offset)
                 }
                 guard fetch.offset < partition.end else { return }
-                for (_, batch) in batches(of: id, from: fetch.offset).prefix(4096) {
+                for (_, batch) in batches(of: id, from: fetch.offset).prefix(LogLimits.fetchedBatchesMax) {
                     let count = batch.bytes.count
-                    guard
-                        total == 0
-                            || total + count <= min(bytesMax, RecordBatch.bytesMax)
-                                && result.bytes.count + count <= fetch.bytesMax
-                    else { break }
+                    let fits = total + count <= totalMax && result.bytes.count + count <= fetch.bytesMax
+                    // The first batch is returned in any case, because a reader could not get past it otherwise.
+                    guard fits || total == 0 else { break }
                     result.bytes += batch.bytes
                     total += count
                 }
@@ -314,38 +344,50 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns the offsets of partitions, and for each time that is not negative the first record that is not earlier.
     @Query package distributed func search(_ names: [PartitionName], times: [Int]) -> [PartitionResult] {
-        // The records and batches that the call may still look at. After that, an early answer misses no record.
-        var budget = 500_000
+        var budget = LogLimits.searchedRecordsMax
         return zip(names, times).map { name, time in
             result(for: name) { id, partition, result in
                 guard time >= 0, partition.start < partition.end else { return }
-                var candidates = batches(of: id, from: partition.start)
-                let end = candidates.endIndex
-                while let middle = candidates.dropFirst(candidates.count / 2).indices.first {
-                    candidates =
-                        batches[middle].value.latestTime < time
-                        ? candidates[middle...].dropFirst() : candidates[..<middle]
+                guard let found = try firstRecord(of: id, from: partition.start, notBefore: time, budget: &budget) else {
+                    return
                 }
-                // The record that has raised the latest time may be removed, so the first candidate may be too early.
-                for (_, stored) in batches[candidates.startIndex..<end] {
-                    let batch = try RecordBatch(stored.bytes)
-                    budget -= batch.latestTime < time ? 10 : batch.count
-                    guard
-                        let found = batch.first(
-                            from: partition.start, notBefore: budget < 0 ? .min : time, isExact: budget >= 0)
-                    else { continue }
-                    return (result.offset, result.time) = found
-                }
+                result.offset = found.offset
+                result.time = found.time
             }
         }
+    }
+
+    /// Returns the first record of a partition from an offset on whose time is not before `time`.
+    ///
+    /// - Parameter budget: The number of records that this query may still parse. Without a budget, the result may be too early.
+    private func firstRecord(of id: PartitionID, from offset: Int, notBefore time: Int, budget: inout Int) throws
+        -> (offset: Int, time: Int)?
+    {
+        // A binary search for the first batch after which the partition's latest time has reached `time`.
+        var candidates = batches(of: id, from: offset)
+        let end = candidates.endIndex
+        while let middle = candidates.dropFirst(candidates.count / 2).indices.first {
+            if batches[middle].value.latestTime < time {
+                candidates = candidates[middle...].dropFirst()
+            } else {
+                candidates = candidates[..<middle]
+            }
+        }
+        // The record that has raised the latest time may be removed, so that batch may be too early.
+        for (_, stored) in batches[candidates.startIndex..<end] {
+            let batch = try RecordBatch(stored.bytes)
+            budget -= batch.maxTimestamp < time ? LogLimits.recordsPerSkippedBatch : batch.recordCount
+            guard budget >= 0 else { return batch.start(from: offset) }
+            if let found = batch.firstRecord(from: offset, notBefore: time) { return found }
+        }
+        return nil
     }
 
     /// Lets the calling client receive the changes of a stream, until its session ends.
     distributed func follow(_ name: String) throws {
         let number = try stream(name).number
-        if let client = context.client, followers[number]?.contains(client) != true {
-            followers[number, default: []].append(client)
-        }
+        guard let client = context.client, !followers[number, default: []].contains(client) else { return }
+        followers[number, default: []].append(client)
     }
 
     package func sessionEnded(_ session: SessionKey) {
@@ -358,23 +400,30 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Changes a group, tells its readers of a rebalance, and sets its timer.
     private func change<Result>(_ name: String, _ body: (inout ConsumerGroup) throws -> Result) throws -> Result {
-        guard !name.isEmpty, name.utf8.count <= 1000 else { throw StreamError.invalidGroupName }
-        guard groups.count < Self.groupsMax || groups[name] != nil else {
-            throw StreamError.limitReached("consumer groups", limit: Self.groupsMax)
+        guard (1...LogLimits.groupNameBytesMax).contains(name.utf8.count) else { throw StreamError.invalidGroupName }
+        guard groups.count < LogLimits.groupsMax || groups[name] != nil else {
+            throw StreamError.limitReached("consumer groups", limit: LogLimits.groupsMax)
         }
         var group = groups[name] ?? ConsumerGroup()
-        let before = (phase: group.phase, count: group.members.count)
+        let formerPhase = group.phase
+        let formerMemberCount = group.members.count
         group.enter(context.history, at: now)
         let result = try body(&group)
+
         if let time = group.nextDeadline, time < group.alarm.time {
             let timer = try after(.milliseconds(max(0, time - now))).expireMembers(of: name)
-            if let former = exchange(&group.alarm, with: Alarm(timer: timer, time: time)).timer { cancel(former) }
+            if let former = group.alarm.timer { cancel(former) }
+            group.alarm = Alarm(timer: timer, time: time)
         }
-        if group.phase == .joining && before.phase != .joining || group.members.count < before.count {
-            publish(.rebalancing(group: name), to: Set(followers.flatMap(\.value)))
+        let hasBegunRebalance = group.phase == .joining && formerPhase != .joining
+        let hasLostMember = group.members.count < formerMemberCount
+        if hasBegunRebalance || hasLostMember { publish(.rebalancing(group: name), to: Set(followers.flatMap(\.value))) }
+        if group.phase == .empty {
+            if let timer = group.alarm.timer { cancel(timer) }
+            group.alarm = Alarm()
         }
-        if group.phase == .empty, let timer = exchange(&group.alarm, with: Alarm()).timer { cancel(timer) }
-        groups[name] = group.phase == .empty && group.positionCount <= 0 ? nil : group
+        let isUnused = group.phase == .empty && group.positionCount <= 0
+        groups[name] = isUnused ? nil : group
         return result
     }
 
@@ -383,26 +432,30 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         ConsumerGroup.newID(for: client, "\(context.uniqueID())", at: now)
     }
 
+    /// Lets a member join a group. The result has the first generation that ``answer(to:)`` can return for the member.
     package distributed func join(_ group: String, as member: ConsumerGroup.Member) throws -> ConsumerGroup.Membership {
-        ConsumerGroup.Membership(
-            group: group, member: member.id, generation: try change(group) { try $0.join(member, at: now) })
+        let generation = try change(group) { try $0.join(member, at: now) }
+        return ConsumerGroup.Membership(group: group, member: member.id, generation: generation)
     }
 
+    /// Returns the group as a member sees it after joining; nil while the member waits for the other members.
     @Query distributed func answer(to joined: ConsumerGroup.Membership) throws -> ConsumerGroup? {
         try (groups[joined.group] ?? ConsumerGroup()).answer(to: joined)
     }
 
+    /// Lets a member wait for its assignment. The leader brings the assignments of all members, by their IDs.
     distributed func sync(_ membership: ConsumerGroup.Membership, _ assignments: [String: [UInt8]]) throws {
         try change(membership.group) { try $0.sync(membership, assignments, at: now) }
     }
 
+    /// Returns the assignment of a member; nil while the member waits for the leader.
     @Query distributed func assignment(of membership: ConsumerGroup.Membership) throws -> [UInt8]? {
         try (groups[membership.group] ?? ConsumerGroup()).assignment(of: membership)
     }
 
     /// Keeps a member in its group. Throws ``StreamError/rebalancing`` if the member has to join again.
     package distributed func heartbeat(_ membership: ConsumerGroup.Membership) throws {
-        _ = try change(membership.group) { try $0.hear(membership, at: now) }
+        _ = try change(membership.group) { try $0.noteAlive(membership, at: now) }
         if groups[membership.group]?.phase == .joining { throw StreamError.rebalancing }
     }
 
@@ -410,19 +463,23 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         try change(group) { try $0.leave(member, at: now) }
     }
 
+    /// Removes the members of a group that are late. The group's timer calls this.
     distributed func expireMembers(of name: String) throws {
         guard groups[name] != nil else { return }
         try change(name) { group in
-            // A timer is that late only if the log could take no update, and so no heartbeat.
-            if now - 2000 > exchange(&group.alarm, with: Alarm()).time {
-                group.forgive(at: now)
+            let followsOutage = group.alarm.time < now - LogLimits.timerDelayMax
+            group.alarm = Alarm()
+            if followsOutage {
+                group.extendDeadlines(at: now)
             } else {
                 group.expire(at: now)
             }
         }
     }
 
-    /// Sets positions. With the number of a stream, it refuses a later stream of the same name.
+    /// Stores positions of a group, and returns a result for each.
+    ///
+    /// With the number of a stream, the method refuses the positions in a later stream of the same name.
     package distributed func commit(_ committed: [Position], as membership: ConsumerGroup.Membership, stream: Int?)
         throws
         -> [PartitionResult]
@@ -432,24 +489,24 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             return committed.map { position in
                 result(for: position.partition) { id, _, _ in
                     let key = PositionKey(id, membership.group)
-                    guard stream ?? id.stream == id.stream else {
+                    if let stream, stream != id.stream {
                         throw StreamError.noSuchStream(position.partition.stream)
                     }
-                    guard position.note.utf8.count <= 4096 else { throw StreamError.noteTooLong }
-                    guard positions.count < Self.positionsMax || positions[key] != nil else {
-                        throw StreamError.limitReached("positions of consumer groups", limit: Self.positionsMax)
+                    guard position.note.utf8.count <= LogLimits.noteBytesMax else { throw StreamError.noteTooLong }
+                    guard positions.count < LogLimits.positionsMax || positions[key] != nil else {
+                        throw StreamError.limitReached("positions of consumer groups", limit: LogLimits.positionsMax)
                     }
-                    if exchange(&positions[key], with: position) == nil { group.positionCount += 1 }
+                    let former = exchange(&positions[key], with: position)
+                    if former == nil { group.positionCount += 1 }
                 }
             }
         }
     }
 
     private func positions(of group: String, in stream: Int) -> Slice<ReplicatedSortedMap<PositionKey, Position>> {
-        positions[
-            PositionKey(
-                PartitionID(stream: stream, index: 0), group)..<PositionKey(
-                    PartitionID(stream: stream, index: .max), group)]
+        let first = PositionKey(PartitionID(stream: stream, index: 0), group)
+        let end = PositionKey(PartitionID(stream: stream, index: .max), group)
+        return positions[first..<end]
     }
 
     private func positions(of group: String) -> [(key: PositionKey, value: Position)] {
@@ -458,8 +515,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns the positions that a group has in some streams, or in all streams.
     @Query package distributed func committed(by group: String, in names: [String]?) -> [Position] {
-        (names?.compactMap { streams[$0] }.flatMap { positions(of: group, in: $0.number) } ?? positions(of: group)).map(
-            \.value)
+        guard let names else { return positions(of: group).map(\.value) }
+        return names.compactMap { streams[$0] }.flatMap { positions(of: group, in: $0.number) }.map(\.value)
     }
 
     @Query package distributed func group(_ name: String) -> ConsumerGroup? { groups[name] }
@@ -469,6 +526,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         Dictionary(groups.map { ($0.key, $0.value.kind) }) { $1 }
     }
 
+    /// Deletes a group that has no members, with its positions.
     package distributed func deleteGroup(_ name: String) throws {
         guard let group = groups[name] else { throw StreamError.noSuchGroup(name) }
         guard group.phase == .empty else { throw StreamError.groupInUse(name) }
@@ -485,8 +543,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let stream = try stream(streamName)
         let key = ActorConsumer.Key(stream: stream.number, name: name)
         guard offsets.count == stream.partitionCount else { throw StreamError.invalidPartitionCount(offsets.count) }
-        guard actors.count < Self.actorsMax || actors[key] != nil else {
-            throw StreamError.limitReached("actors as consumers", limit: Self.actorsMax)
+        guard actors.count < LogLimits.actorsMax || actors[key] != nil else {
+            throw StreamError.limitReached("actors as consumers", limit: LogLimits.actorsMax)
         }
         let new = ActorConsumer(callback: callback, offsets: offsets.map { max(0, $0) }, places: offsets.map { _ in 0 })
         actors[key, default: new].callback = callback
@@ -500,38 +558,38 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     }
 
     private func actorKeys(of stream: Int) -> [ActorConsumer.Key] {
-        actors.isEmpty
-            ? []
-            : actors[ActorConsumer.Key(stream: stream, name: "")..<ActorConsumer.Key(stream: stream + 1, name: "")].map(
-                \.key)
+        // Each append asks, and most logs have no actors.
+        guard !actors.isEmpty else { return [] }
+        let first = ActorConsumer.Key(stream: stream, name: "")
+        let end = ActorConsumer.Key(stream: stream + 1, name: "")
+        return actors[first..<end].map(\.key)
     }
 
-    /// Puts the next records into the outbox, which runs each call once, unless earlier records are still there.
+    /// Puts an actor's next records into the outbox, which runs each call once. Does nothing while earlier records are still there.
     private func feed(_ key: ActorConsumer.Key) {
         guard var consumer = actors[key], consumer.inFlight == 0 else { return }
-        // All actors together stay below the number of calls at which an outbox slows its group down.
-        let limit = min(256, 8000 / actors.count)
+        let callsMax = min(LogLimits.callsPerActorMax, LogLimits.actorCallsMax / actors.count)
         var byteCount = 0
-        var lastCall = nil as EffectID?
-        feeding: for _ in consumer.offsets.indices where consumer.inFlight < limit && byteCount < 1 << 20 {
-            let id = PartitionID(stream: key.stream, index: consumer.turn)
-            consumer.turn = (consumer.turn + 1) % consumer.offsets.count
-            while consumer.inFlight < limit, byteCount < 1 << 20,
-                case let next = deliveries(
-                    of: id, from: consumer.offsets[id.index], at: &consumer.places[id.index],
-                    limit: limit - consumer.inFlight),
-                !next.isEmpty
-            {
+        var lastCall: EffectID?
+        var hasRoom: Bool { consumer.inFlight < callsMax && byteCount < LogLimits.bytesPerActorMax }
+        feeding: for _ in consumer.offsets.indices where hasRoom {
+            let index = consumer.turn
+            consumer.turn = (index + 1) % consumer.offsets.count
+            while hasRoom {
+                let next = deliveries(
+                    of: PartitionID(stream: key.stream, index: index), from: consumer.offsets[index],
+                    at: &consumer.places[index], limit: callsMax - consumer.inFlight)
+                guard !next.isEmpty else { break }
                 for delivery in next {
                     // If the outbox is full, the offset stays, and the next answer or append sends the record.
-                    guard let made = try? call(consumer.callback, with: delivery) else {
-                        consumer.places[id.index] = 0
+                    guard let id = try? call(consumer.callback, with: delivery) else {
+                        consumer.places[index] = 0
                         break feeding
                     }
-                    consumer.inFlight = consumer.inFlight + 1
-                    consumer.offsets[id.index] = delivery.offsets.upperBound
-                    byteCount = byteCount + delivery.byteCount
-                    lastCall = made
+                    consumer.inFlight += 1
+                    consumer.offsets[index] = delivery.offsets.upperBound
+                    byteCount += delivery.byteCount
+                    lastCall = id
                 }
             }
         }
@@ -541,22 +599,26 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
     }
 
-    /// Returns the records of one batch from an offset on, or the gap at that offset.
-    private func deliveries(of id: PartitionID, from offset: Int, at place: inout Int, limit: Int) -> [StreamDelivery] {
+    /// Returns up to `limit` records of one batch from an offset on, or the gap at that offset.
+    private func deliveries(of id: PartitionID, from offset: Int, at bytePosition: inout Int, limit: Int)
+        -> [StreamDelivery]
+    {
         guard let partition = partitions[id], offset < partition.end else { return [] }
         guard offset >= partition.start else {
-            place = 0
+            bytePosition = 0
             return [StreamDelivery(.gap(Gap(partition: id.index, offsets: offset..<partition.start, reason: .removed)))]
         }
+        guard let stored = batches(of: id, from: offset).first?.value else { return [] }
         // The header was parsed before the batch was stored, so parsing it again cannot fail.
-        return batches(of: id, from: offset).first.flatMap { try? RecordBatch($0.value.bytes) }?.deliveries(
-            from: offset, at: &place, limit: limit, of: id.index) ?? []
+        guard let batch = try? RecordBatch(stored.bytes) else { return [] }
+        return batch.deliveries(from: offset, at: &bytePosition, limit: limit, of: id.index)
     }
 
     package func effectSucceeded(_ result: EffectResult) { finishCall(result.id) }
 
     package func effectFailed(_ failure: EffectFailure) { finishCall(failure.id) }
 
+    /// Sends an actor its next records if the call that has ended was the actor's last call.
     private func finishCall(_ id: EffectID) {
         guard let key = lastCalls.removeValue(forKey: id) else { return }
         actors[key]?.inFlight = 0
@@ -568,29 +630,29 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     package func gauges() -> [GaugeTable] {
         var streamTable = GaugeTable.streams
         var groupTable = GaugeTable.consumerGroups
-        var budget = 20_000
+        var budget = LogLimits.gaugedEntriesMax
         for (name, stream) in streams.prefix(GaugeTable.rowsMax) where budget > 0 {
-            let own = stream.partitions.compactMap { partitions[$0] }
-            let sum = { (value: (Partition) -> Int) in own.reduce(0.0) { $0 + Double(value($1)) } }
-            streamTable.add(
-                [name], values: [Double(own.count), sum { $0.end - $0.start }, sum(\.byteCount), sum(\.end)])
-            budget -= own.count
+            let states = stream.partitions.compactMap { partitions[$0] }
+            func sum(_ value: (Partition) -> Int) -> Double { states.reduce(0) { $0 + Double(value($1)) } }
+            let keptRecords = sum { $0.end - $0.start }
+            streamTable.add([name], values: [Double(states.count), keptRecords, sum(\.byteCount), sum(\.end)])
+            budget -= states.count
+
+            // Each round takes the positions of one group, and goes on with the first position of the next group.
             var next = positions[PositionKey(PartitionID(stream: stream.number, index: 0), "")...].first?.key
             while let key = next, key.stream == stream.number, budget > 0 {
                 let committed = positions(of: key.group, in: stream.number)
-                var offsets = own.map(\.start)
+                var offsets = states.map(\.start)
                 for (key, position) in committed { offsets[key.partition] = position.offset }
-                groupTable.add(
-                    [key.group, name],
-                    values: [Double(groups[key.group]?.members.count ?? 0), Self.lag(at: offsets, in: own)])
+                let memberCount = groups[key.group]?.members.count ?? 0
+                groupTable.add([key.group, name], values: [Double(memberCount), Self.lag(at: offsets, in: states)])
                 next = positions[committed.endIndex...].first?.key
-                budget = budget - own.count
+                budget -= states.count
             }
             for key in actorKeys(of: stream.number) {
                 guard let consumer = actors[key] else { continue }
-                groupTable.add(
-                    ["actor \(key.name)", name],
-                    values: [1, Self.lag(at: consumer.offsets, in: own) + Double(consumer.inFlight)])
+                let lag = Self.lag(at: consumer.offsets, in: states) + Double(consumer.inFlight)
+                groupTable.add(["actor \(key.name)", name], values: [1, lag])
             }
         }
         return [streamTable, groupTable]
@@ -598,60 +660,22 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns the number of kept records from some offsets on.
     private static func lag(at offsets: [Int], in partitions: [Partition]) -> Double {
-        zip(offsets, partitions).reduce(0) { $0 + Double($1.1.end - min(max($1.0, $1.1.start), $1.1.end)) }
-    }
-}
-
-extension GaugeTable {
-    fileprivate static let streams = GaugeTable(
-        "Streams", labels: ["stream"],
-        columns: [
-            Column("lockstep_stream_partitions", heading: "Partitions", help: "The partitions of a stream."),
-            Column("lockstep_stream_records", heading: "Records", help: "The records that a stream keeps."),
-            Column("lockstep_stream_bytes", heading: "Size", help: "The size of the batches that a stream keeps."),
-            Column(
-                "lockstep_stream_appended_records_total", heading: "Appended",
-                help: "The records that were ever appended to a stream."),
-        ])
-
-    fileprivate static let consumerGroups = GaugeTable(
-        "Consumer groups", labels: ["consumer", "stream"],
-        columns: [
-            Column("lockstep_consumer_members", heading: "Members", help: "The members of a consumer group."),
-            Column(
-                "lockstep_consumer_lag_records", heading: "Lag",
-                help: "The kept records after the committed positions of a consumer group."),
-        ])
-}
-
-extension StreamLog.Handle {
-    /// Joins a group, and returns the group as the member sees it when the rebalance has begun a generation.
-    package func joinAndWait(_ group: String, as member: ConsumerGroup.Member) async throws -> ConsumerGroup {
-        while true {
-            let joined = try await join(group, as: member)
-            do {
-                return try await Self.poll { try await answer(to: joined) }
-            } catch StreamError.rebalancing {
-                // The next rebalance has begun before this member has seen the generation. Some clients fail at this error.
-            }
+        var lag = 0.0
+        for (offset, partition) in zip(offsets, partitions) {
+            // A Kafka client can commit any number.
+            let next = min(max(offset, partition.start), partition.end)
+            lag += Double(partition.end - next)
         }
+        return lag
     }
 
-    /// Returns a member's assignment, as soon as the leader has brought the assignments of all members.
-    package func syncAndWait(_ membership: ConsumerGroup.Membership, _ assignments: [String: [UInt8]]) async throws
-        -> [UInt8]
-    {
-        try await sync(membership, assignments)
-        return try await Self.poll { try await assignment(of: membership) }
-    }
+    // MARK: - Invariants
 
-    /// Repeats a query until it has a result. The timers of the group end each phase of a rebalance.
-    private static func poll<Value>(_ query: () async throws -> Value?) async throws -> Value {
-        var pause = Duration.milliseconds(2)
-        while true {
-            if let value = try await query() { return value }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, .milliseconds(100))
-        }
+    /// Returns a sentence for each broken invariant. The query goes through the whole state, so only tests call it.
+    @Query distributed func checkInvariants() -> [String] {
+        StreamLogInvariants(
+            streams: streams, partitions: partitions, batches: batches, producers: producers, groups: groups,
+            positions: positions, actors: actors, lastCalls: lastCalls, followers: followers, lastStream: lastStream
+        ).violations()
     }
 }

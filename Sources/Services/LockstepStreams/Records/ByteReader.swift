@@ -3,10 +3,12 @@ package struct ByteReader {
     /// The error for bytes that end early, or have an impossible length.
     package struct Malformed: Error { package init() {} }
 
+    /// The most elements of all arrays together, because an element takes far more memory than its bytes in a request.
+    private static let elementsMax = 200_000
+
     /// The bytes that have not been read.
     package private(set) var rest: ArraySlice<UInt8>
-    /// A limit for all arrays together, because an element takes far more memory than bytes.
-    private var elementsLeft = 200_000
+    private var elementsLeft = ByteReader.elementsMax
 
     package init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
 
@@ -16,17 +18,28 @@ package struct ByteReader {
         return rest.prefix(count)
     }
 
+    /// Passes over a field whose value does not matter. `field` is its name in the specification, for readers of the code.
+    package mutating func skip<Number: FixedWidthInteger>(_ type: Number.Type, _ field: StaticString) throws(Malformed) {
+        _ = try take(MemoryLayout<Number>.size)
+    }
+
+    /// Passes over a string whose value does not matter. `field` is its name in the specification, for readers of the code.
+    package mutating func skip(_ type: String.Type, _ field: StaticString) throws(Malformed) {
+        _ = try take(orNull: int16())
+    }
+
     private mutating func byte() throws(Malformed) -> UInt8 {
         guard let byte = rest.popFirst() else { throw Malformed() }
         return byte
     }
 
+    package mutating func bool() throws(Malformed) -> Bool { try byte() != 0 }
     package mutating func int8() throws(Malformed) -> Int { Int(Int8(bitPattern: try byte())) }
     package mutating func int16() throws(Malformed) -> Int { try int8() << 8 | Int(byte()) }
     package mutating func int32() throws(Malformed) -> Int { try int16() << 16 | int16() & 0xFFFF }
     package mutating func int64() throws(Malformed) -> Int { try int32() << 32 | int32() & 0xFFFF_FFFF }
 
-    /// Reads a number in zigzag encoding, with seven bits in each byte.
+    /// Reads a number in zigzag encoding, with seven bits in each byte. A number of 64 bits takes at most ten bytes.
     mutating func varint() throws(Malformed) -> Int {
         var bits: UInt = 0
         for shift in stride(from: 0, to: 70, by: 7) {
@@ -42,6 +55,7 @@ package struct ByteReader {
         count == -1 ? nil : try take(count)
     }
 
+    /// Reads bytes after a length in the encoding of ``varint()``; nil for null.
     mutating func varintBytes() throws(Malformed) -> ArraySlice<UInt8>? { try take(orNull: varint()) }
 
     /// Reads bytes. Null is read as no bytes.

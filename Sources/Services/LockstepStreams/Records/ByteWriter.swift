@@ -5,6 +5,7 @@ package struct ByteWriter {
 
     package init() {}
 
+    package mutating func bool(_ value: Bool) { written.append(value ? 1 : 0) }
     package mutating func int8(_ number: Int) { written.append(UInt8(truncatingIfNeeded: number)) }
     package mutating func int16(_ number: Int) { integer(number, byteCount: 2) }
     package mutating func int32(_ number: Int) { integer(number, byteCount: 4) }
@@ -50,7 +51,10 @@ package struct ByteWriter {
 
 extension [UInt8] {
     /// Overwrites some bytes by a big-endian number.
-    package mutating func overwrite(_ places: Range<Int>, with number: Int) {
-        for place in places { self[place] = UInt8(truncatingIfNeeded: number >> (8 * (places.upperBound - 1 - place))) }
+    package mutating func overwrite(_ positions: Range<Int>, with number: Int) {
+        for position in positions {
+            let laterBytes = positions.upperBound - 1 - position
+            self[position] = UInt8(truncatingIfNeeded: number >> (8 * laterBytes))
+        }
     }
 }

@@ -1,48 +1,82 @@
 import CLockstep
 import Lockstep
 
-/// A record with its key and its value as bytes.
-@Wire
-struct RawRecord: Codable, Sendable {
-    var offset = 0
-    /// The milliseconds since 1970.
-    let time: Int
-    let key: [UInt8]?
-    let value: [UInt8]?
-    let headers: [RecordHeader]
-}
-
 /// Records in version 2 of [Kafka's format](https://kafka.apache.org/documentation/#recordbatch). A stream stores all records in
 /// this format, so the batches of Kafka clients pass through unchanged.
+///
+/// The fields have the names of that specification. Timestamps are in milliseconds since 1970.
 package struct RecordBatch {
-    /// The most bytes of a batch.
-    package static let bytesMax = 16 << 20
-    private static let (headerBytes, checksumPlaces) = (61, 17..<21)
+    /// The identity that an idempotent producer gives to a batch, by which a repeated batch is recognized.
+    struct ProducerIdentity {
+        let producerID: Int
+        let producerEpoch: Int
+        let baseSequence: Int
+    }
 
-    let firstOffset: Int
+    /// The positions of those fields of the header that are overwritten in place.
+    enum Field {
+        static let baseOffset = 0..<8
+        /// The number of bytes after this field.
+        static let batchLength = 8..<12
+        /// The CRC-32C of all bytes after this field. So the base offset can change without a new checksum.
+        static let crc = 17..<21
+        static let maxTimestamp = 35..<43
+    }
+
+    /// The bits of the field `attributes`.
+    private enum Attribute {
+        static let compression = 0b111
+        static let isTransactional = 1 << 4
+        static let isControlBatch = 1 << 5
+    }
+
+    private enum Compression: Int { case none, gzip, snappy, lz4, zstd }
+
+    /// The most bytes of a batch. A batch is stored in one update and fetched as a whole, so it delays other calls of its group.
+    package static let bytesMax = 16 << 20
+    /// The most records for each byte of a compressed batch, whose records are not checked. Without this bound, a few bytes could
+    /// use up billions of offsets.
+    private static let recordsPerByteMax = 64
+    /// The version of the format.
+    private static let magic = 2
+    /// The bytes before the first record.
+    private static let headerBytes = 61
+
+    /// The offset of the first record.
+    let baseOffset: Int
     /// The number of records, at least 1.
-    let count: Int
-    /// The greatest time of a record, in milliseconds since 1970.
-    let latestTime: Int
-    /// The identity of the batch; nil if its producer is not idempotent.
-    let producer: (id: Int, epoch: Int, sequence: Int)?
-    private let (attributes, checksum, firstTime): (Int, Int, Int)
+    let recordCount: Int
+    /// The greatest timestamp of a record.
+    let maxTimestamp: Int
+    /// Nil if the producer is not idempotent.
+    let producer: ProducerIdentity?
+    private let crc: Int
+    private let attributes: Int
+    private let baseTimestamp: Int
+    /// The whole batch, with its header.
     private let bytes: ArraySlice<UInt8>
 
-    /// Reads the header of the batch at which a reader stands, and passes the batch.
+    /// Reads the header of the next batch of a reader, and moves the reader past that batch.
     init(from reader: inout ByteReader) throws(StreamError) {
         let start = reader.rest
         do {
-            firstOffset = try reader.int64()
-            var header = ByteReader(try reader.take(reader.int32()))
+            baseOffset = try reader.int64()
+            let batchLength = try reader.int32()
+            var header = ByteReader(try reader.take(batchLength))
             bytes = start.dropLast(reader.rest.count)
-            _ = try header.int32()
-            guard try header.int8() == 2 else { throw ByteReader.Malformed() }
-            (checksum, attributes, count) = (try header.int32(), try header.int16(), try header.int32() + 1)
-            (firstTime, latestTime) = (try header.int64(), try header.int64())
-            let identity = (id: try header.int64(), epoch: try header.int16(), sequence: try header.int32())
-            producer = identity.id < 0 ? nil : identity
-            guard try header.int32() == count, count > 0 else { throw ByteReader.Malformed() }
+            try header.skip(Int32.self, "partitionLeaderEpoch")
+            let magic = try header.int8()
+            guard magic == Self.magic else { throw ByteReader.Malformed() }
+            crc = try header.int32()
+            attributes = try header.int16()
+            let lastOffsetDelta = try header.int32()
+            baseTimestamp = try header.int64()
+            maxTimestamp = try header.int64()
+            let identity = ProducerIdentity(
+                producerID: try header.int64(), producerEpoch: try header.int16(), baseSequence: try header.int32())
+            producer = identity.producerID < 0 ? nil : identity
+            recordCount = try header.int32()
+            guard recordCount > 0, recordCount == lastOffsetDelta + 1 else { throw ByteReader.Malformed() }
         } catch {
             throw .corruptBatch("its header is not that of version 2")
         }
@@ -56,91 +90,111 @@ package struct RecordBatch {
         guard reader.rest.isEmpty else { throw .corruptBatch("further bytes follow it") }
     }
 
-    var endOffset: Int { firstOffset &+ count }
+    /// The offset after the last record.
+    var endOffset: Int { baseOffset &+ recordCount }
 
-    var isCompressed: Bool { attributes & 7 != 0 }
+    var isCompressed: Bool { attributes & Attribute.compression != Compression.none.rawValue }
 
     /// True if the batch belongs to a transaction, or ends one.
-    package var isTransactional: Bool { attributes & 0x30 != 0 }
+    package var isTransactional: Bool { attributes & (Attribute.isTransactional | Attribute.isControlBatch) != 0 }
+
+    // MARK: - Checking
 
     /// Returns the bytes to store. Throws unless the checksum is right, and the records are those that the header announces.
     /// Compressed records are not checked.
     package func checked() throws(StreamError) -> [UInt8] {
-        guard Self.checksum(of: bytes) == checksum else { throw .corruptBatch("its checksum is wrong") }
-        guard attributes & 7 <= 4 else { throw .corruptBatch("its compression is unknown") }
-        guard count <= 64 * bytes.count else { throw .corruptBatch("it is too short for its number of records") }
-        let actualTime = isCompressed ? max(firstTime, latestTime) : try checkRecords()
+        guard Self.crc(of: bytes) == crc else { throw .corruptBatch("its checksum is wrong") }
+        guard Compression(rawValue: attributes & Attribute.compression) != nil else {
+            throw .corruptBatch("its compression is unknown")
+        }
+        guard recordCount <= Self.recordsPerByteMax * bytes.count else {
+            throw .corruptBatch("it is too short for its number of records")
+        }
+        let actualMaxTimestamp = isCompressed ? max(baseTimestamp, maxTimestamp) : try checkRecords()
         var result = Array(bytes)
-        // Some clients leave the latest time to the broker.
-        if actualTime != latestTime {
-            result.overwrite(35..<43, with: actualTime)
-            result.overwrite(Self.checksumPlaces, with: Self.checksum(of: result[...]))
+        // Some clients leave this field to the broker.
+        if actualMaxTimestamp != maxTimestamp {
+            result.overwrite(Field.maxTimestamp, with: actualMaxTimestamp)
+            result.overwrite(Field.crc, with: Self.crc(of: result[...]))
         }
         return result
     }
 
-    /// Returns the greatest time of a record.
+    /// Parses each record without copying it, and returns the greatest timestamp.
     private func checkRecords() throws(StreamError) -> Int {
-        var latest = Int.min
-        var place = 0
+        var greatest = Int.min
+        var bytePosition = 0
         do {
-            try visitRecords(from: firstOffset, at: &place) { _, time, fields in
-                latest = max(latest, time)
-                _ = (try fields.varintBytes(), try fields.varintBytes())
-                var headersLeft = try fields.varint()
-                while headersLeft > 0, try fields.varintBytes() != nil {
-                    _ = try fields.varintBytes()
-                    headersLeft -= 1
+            try visitRecords(from: baseOffset, at: &bytePosition) { _, timestamp, fields in
+                greatest = max(greatest, timestamp)
+                _ = try fields.varintBytes()  // key
+                _ = try fields.varintBytes()  // value
+                let headersCount = try fields.varint()
+                guard headersCount >= 0 else { throw ByteReader.Malformed() }
+                for _ in 0..<headersCount {
+                    let headerKey = try fields.varintBytes()
+                    guard headerKey != nil else { throw ByteReader.Malformed() }
+                    _ = try fields.varintBytes()  // headerValue
                 }
-                guard headersLeft == 0, fields.rest.isEmpty else { throw ByteReader.Malformed() }
+                guard fields.rest.isEmpty else { throw ByteReader.Malformed() }
                 return true
             }
         } catch {
             throw .corruptBatch("its records do not match its header")
         }
-        return latest
+        return greatest
     }
 
-    private static func checksum(of bytes: ArraySlice<UInt8>) -> Int {
-        bytes.dropFirst(checksumPlaces.upperBound).withUnsafeBytes {
+    /// Returns the value that the field `crc` of a batch must have, as a signed number.
+    private static func crc(of batch: ArraySlice<UInt8>) -> Int {
+        batch.dropFirst(Field.crc.upperBound).withUnsafeBytes {
             Int(Int32(bitPattern: lockstep_crc32c(0, $0.baseAddress, $0.count)))
         }
     }
 
-    /// Calls `body` with the offset, the time and the further fields of each record from an offset on, until `body` returns false.
+    // MARK: - Reading
+
+    /// Calls `body` for each record from an offset on, until `body` returns false. Throws for a compressed batch.
     ///
-    /// - Parameter place: The number of bytes of the records before the offset, or 0 if that is not known. Afterwards it is that number
-    ///   for the next record, or 0 after the last record.
+    /// - Parameters:
+    ///   - bytePosition: The position of the record at `offset`, counted from the first record, or 0 if that is not known.
+    ///     Afterwards it is the position of the next record, or 0 after the last record.
+    ///   - body: Gets the record's offset, its timestamp, and a reader of its key, its value and its headers.
     private func visitRecords(
-        from offset: Int, at place: inout Int, _ body: (Int, Int, inout ByteReader) throws -> Bool
+        from offset: Int, at bytePosition: inout Int,
+        _ body: (_ offset: Int, _ timestamp: Int, _ fields: inout ByteReader) throws -> Bool
     ) throws {
         guard !isCompressed else { throw ByteReader.Malformed() }
         let records = bytes.dropFirst(Self.headerBytes)
-        let wanted = min(max(0, offset &- firstOffset), count)
-        var reader = ByteReader(records.dropFirst(place))
-        defer { place = reader.rest.isEmpty ? 0 : records.count - reader.rest.count }
-        for index in (place == 0 ? 0 : wanted)..<count {
-            var fields = ByteReader(try reader.take(reader.varint()))
-            guard index >= wanted else { continue }
-            _ = try fields.int8()
-            let time = firstTime &+ (try fields.varint())
-            guard try fields.varint() == index else { throw ByteReader.Malformed() }
-            guard try body(firstOffset &+ index, time, &fields) else { return }
+        let firstWanted = min(max(0, offset &- baseOffset), recordCount)
+        let firstParsed = bytePosition == 0 ? 0 : firstWanted
+        var reader = ByteReader(records.dropFirst(bytePosition))
+        defer { bytePosition = reader.rest.isEmpty ? 0 : records.count - reader.rest.count }
+        for index in firstParsed..<recordCount {
+            let length = try reader.varint()
+            var fields = ByteReader(try reader.take(length))
+            guard index >= firstWanted else { continue }
+            try fields.skip(Int8.self, "attributes")
+            let timestampDelta = try fields.varint()
+            let offsetDelta = try fields.varint()
+            guard offsetDelta == index else { throw ByteReader.Malformed() }
+            guard try body(baseOffset &+ offsetDelta, baseTimestamp &+ timestampDelta, &fields) else { return }
         }
         guard reader.rest.isEmpty else { throw ByteReader.Malformed() }
     }
 
-    /// Returns the first record from an offset on whose time is not before `time`.
-    ///
-    /// - Parameter isExact: False to count the batch as one record, as a compressed batch always does.
-    func first(from offset: Int, notBefore time: Int, isExact: Bool) -> (offset: Int, time: Int)? {
-        guard latestTime >= time else { return nil }
-        guard isExact, !isCompressed else { return (max(offset, firstOffset), firstTime) }
-        var found = nil as (offset: Int, time: Int)?
-        var place = 0
-        // The records of a batch without compression were checked before the batch was stored.
-        try? visitRecords(from: offset, at: &place) { own, ownTime, _ in
-            if ownTime >= time { found = (own, ownTime) }
+    /// Returns the offset and the timestamp of the batch as a whole, for a search that does not parse the records.
+    func start(from offset: Int) -> (offset: Int, time: Int) { (max(offset, baseOffset), baseTimestamp) }
+
+    /// Returns the first record from an offset on whose timestamp is not before `time`. A compressed batch counts as one record.
+    func firstRecord(from offset: Int, notBefore time: Int) -> (offset: Int, time: Int)? {
+        guard maxTimestamp >= time else { return nil }
+        guard !isCompressed else { return start(from: offset) }
+        var found: (offset: Int, time: Int)?
+        var bytePosition = 0
+        // The records of a batch without compression were checked before the batch was stored, so parsing them cannot fail.
+        try? visitRecords(from: offset, at: &bytePosition) { recordOffset, timestamp, _ in
+            if timestamp >= time { found = (recordOffset, timestamp) }
             return found == nil
         }
         return found
@@ -148,29 +202,31 @@ package struct RecordBatch {
 
     /// Returns the records from an offset on, or a gap if the records are compressed.
     func deliveries(from offset: Int, of partition: Int) -> [StreamDelivery] {
-        var place = 0
-        return deliveries(from: offset, at: &place, limit: .max, of: partition)
+        var bytePosition = 0
+        return deliveries(from: offset, at: &bytePosition, limit: .max, of: partition)
     }
 
-    /// Returns up to `limit` records. With the `place` of the last call, the earlier records need not be parsed again.
-    func deliveries(from offset: Int, at place: inout Int, limit: Int, of partition: Int) -> [StreamDelivery] {
+    /// Returns up to `limit` records from an offset on, or a gap if the records are compressed.
+    ///
+    /// - Parameter bytePosition: 0, or the value that the last call has left. With that value, earlier records are not parsed again.
+    func deliveries(from offset: Int, at bytePosition: inout Int, limit: Int, of partition: Int) -> [StreamDelivery] {
         var records: [RawRecord] = []
         do {
-            try visitRecords(from: offset, at: &place) { own, time, fields in
+            try visitRecords(from: offset, at: &bytePosition) { recordOffset, timestamp, fields in
                 let key = try fields.varintBytes().map(Array.init)
                 let value = try fields.varintBytes().map(Array.init)
-                var headers = [RecordHeader]()
-                var headersLeft = try fields.varint()
-                while headersLeft > 0 {
-                    let name = String(decoding: try fields.varintBytes() ?? [], as: UTF8.self)
-                    headers.append(RecordHeader(name, value: try fields.varintBytes().map(Array.init)))
-                    headersLeft -= 1
+                let headersCount = try fields.varint()
+                var headers: [RecordHeader] = []
+                while headers.count < headersCount {
+                    let headerKey = String(decoding: try fields.varintBytes() ?? [], as: UTF8.self)
+                    let headerValue = try fields.varintBytes().map(Array.init)
+                    headers.append(RecordHeader(headerKey, value: headerValue))
                 }
-                records.append(RawRecord(offset: own, time: time, key: key, value: value, headers: headers))
+                records.append(RawRecord(offset: recordOffset, time: timestamp, key: key, value: value, headers: headers))
                 return records.count < limit
             }
         } catch {
-            place = 0
+            bytePosition = 0
             let gap = Gap(
                 partition: partition, offsets: min(offset, endOffset)..<endOffset,
                 reason: isCompressed ? .compressed : .undecodable)
@@ -179,29 +235,39 @@ package struct RecordBatch {
         return records.map { StreamDelivery(.record($0, partition: partition)) }
     }
 
+    // MARK: - Writing
+
     /// Returns a batch of one value.
     package static func bytes(ofValue value: [UInt8]) -> [UInt8] {
         bytes(of: [RawRecord(time: 0, key: nil, value: value, headers: [])])
     }
 
-    /// Returns a batch of some records, which all have the time of the first.
+    /// Returns a batch of some records, which all get the time of the first record.
     static func bytes(of records: some Collection<RawRecord>) -> [UInt8] {
+        let timestamp = records.first?.time ?? 0
         var batch = ByteWriter()
-        var fields = ByteWriter()
-        let time = records.first?.time ?? 0
+        // A batch of one small record then needs one allocation.
         batch.written.reserveCapacity(256)
-        batch.written += repeatElement(0, count: 16)
-        batch.int8(2)
-        batch.written += repeatElement(0, count: 6)
-        batch.int32(records.count - 1)
-        for _ in 0..<2 { batch.int64(time) }
-        // There is no producer, epoch or sequence.
-        batch.written += repeatElement(255, count: 14)
-        batch.int32(records.count)
-        for (index, record) in records.enumerated() {
+        batch.int64(0)  // baseOffset, which the log sets
+        batch.int32(0)  // batchLength, which is set below
+        batch.int32(0)  // partitionLeaderEpoch
+        batch.int8(magic)
+        batch.int32(0)  // crc, which is set below
+        batch.int16(0)  // attributes
+        batch.int32(records.count - 1)  // lastOffsetDelta
+        batch.int64(timestamp)  // baseTimestamp
+        batch.int64(timestamp)  // maxTimestamp
+        batch.int64(-1)  // producerId
+        batch.int16(-1)  // producerEpoch
+        batch.int32(-1)  // baseSequence
+        batch.int32(records.count)  // recordsCount
+
+        var fields = ByteWriter()
+        for (offsetDelta, record) in records.enumerated() {
             fields.written.removeAll(keepingCapacity: true)
-            fields.int16(0)
-            fields.varint(index)
+            fields.int8(0)  // attributes
+            fields.varint(0)  // timestampDelta
+            fields.varint(offsetDelta)
             fields.varintBytes(record.key)
             fields.varintBytes(record.value)
             fields.varint(record.headers.count)
@@ -211,8 +277,8 @@ package struct RecordBatch {
             }
             batch.varintBytes(fields.written)
         }
-        batch.written.overwrite(8..<12, with: batch.written.count - 12)
-        batch.written.overwrite(checksumPlaces, with: checksum(of: batch.written[...]))
+        batch.written.overwrite(Field.batchLength, with: batch.written.count - Field.batchLength.upperBound)
+        batch.written.overwrite(Field.crc, with: crc(of: batch.written[...]))
         return batch.written
     }
 }

@@ -1,0 +1,19 @@
+/// Consecutive records that a reader does not get.
+public struct Gap: Codable, Sendable, Hashable {
+    /// The reasons for a gap.
+    public enum Reason: String, Codable, Sendable {
+        /// The retention or an operator has removed the records before they were read.
+        case removed
+        /// The value is not of the reader's type. A reader of `[UInt8]` can read it.
+        case undecodable
+        /// A Kafka producer has compressed the records. Only Kafka clients can read them.
+        case compressed
+    }
+
+    /// The index of the partition.
+    public let partition: Int
+    /// The offsets of the records.
+    public let offsets: Range<Int>
+    /// The reason why the reader does not get the records.
+    public let reason: Reason
+}

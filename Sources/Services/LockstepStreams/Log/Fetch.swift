@@ -1,0 +1,16 @@
+import Lockstep
+
+/// A request for the batches from an offset on.
+@Wire
+package struct Fetch: Codable, Sendable {
+    package let partition: PartitionName
+    let offset: Int
+    /// The limit of the result. The first batch of a call is returned even if it is larger.
+    let bytesMax: Int
+
+    package init(_ partition: PartitionName, from offset: Int, bytesMax: Int) {
+        self.partition = partition
+        self.offset = offset
+        self.bytesMax = bytesMax
+    }
+}
