@@ -8,9 +8,18 @@ import Synchronization
 final class Arrivals: Sendable {
     private typealias Signal = AsyncStream<Void>.Continuation
 
-    private let state = Mutex((signals: [PartitionName: [Int: Signal]](), lastNumber: 0))
+    private struct State {
+        /// The signals of the fetches that watch each partition, by the numbers of those fetches.
+        var signals: [PartitionName: [Int: Signal]] = [:]
+        var lastNumber = 0
+    }
 
-    /// Runs until the task is cancelled.
+    /// The pause before the changes are read again, after their sequence has ended.
+    private static let restartPause = Duration.milliseconds(100)
+
+    private let state = Mutex(State())
+
+    /// Reads the changes of a log and wakes the fetches, until the task is cancelled.
     func follow(_ log: StreamLog.Handle) async {
         // A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
@@ -27,7 +36,7 @@ final class Arrivals: Sendable {
                 }
                 for signal in signals { signal.yield() }
             }
-        } while (try? await Task.sleep(for: .milliseconds(100))) != nil
+        } while (try? await Task.sleep(for: Self.restartPause)) != nil
     }
 
     /// Runs `body` with a sequence that has an element whenever one of some partitions has grown, and that ends after a time.
@@ -41,9 +50,9 @@ final class Arrivals: Sendable {
             for partition in partitions { state.signals[partition, default: [:]][state.lastNumber] = signal }
             return state.lastNumber
         }
-        let alarm = Broker.loop.eventLoop.scheduleTask(in: .milliseconds(Int64(milliseconds))) { signal.finish() }
+        let timer = Broker.loop.eventLoop.scheduleTask(in: .milliseconds(Int64(milliseconds))) { signal.finish() }
         defer {
-            alarm.cancel()
+            timer.cancel()
             state.withLock { state in
                 for partition in partitions {
                     state.signals[partition]?[number] = nil

@@ -1,40 +1,34 @@
 import Lockstep
-import LockstepCollections
 import LockstepServing
 import LockstepStreams
 import NIOCore
-
-/// The servers that run, for the metadata of clients.
-@Replicated
-distributed actor BrokerList: ViewAware {
-    @Wire
-    struct Entry: Codable, Sendable, Equatable {
-        /// A hash of the node's name, so that a node keeps its number when it restarts.
-        let id: Int
-        let address: NodeAddress
-    }
-
-    private var byIncarnation = ReplicatedSortedMap<UInt64, Entry>()
-
-    distributed func announce(_ entry: Entry) { byIncarnation[context.caller.incarnation] = entry }
-
-    @Query distributed func entries() -> [Entry] { byIncarnation.map(\.value).sorted { $0.id < $1.id } }
-
-    func viewChanged(_ view: GroupView) { for member in view.gone { byIncarnation[member.incarnation] = nil } }
-}
 
 /// The state that the connections of one ``KafkaServer`` share.
 ///
 /// Every broker answers every request. The leader of a partition and the coordinator of a group only spread the clients, so a client
 /// with outdated metadata is never wrong.
 final class Broker: Sendable {
+    /// The thread on which all sessions of the process run.
     static let loop = EventLoopTasks()
+
+    /// The time without a majority after which clients are sent away. It is long enough that a view change moves no clients.
+    private static let isolationTimeMax = Duration.seconds(2)
+    /// The pause between two checks whether the streams answer on this node.
+    private static let startupPause = Duration.milliseconds(100)
+    /// The pause between two checks that this broker is in the list and in contact.
+    private static let announcementPause = Duration.milliseconds(250)
+    /// The time limit of a call of the list. It is short, because the same loop has to notice that the node is cut off.
+    private static let announcementTimeout = Duration.seconds(1)
+    /// The pause before an empty list is read again. The list is empty only until the first announcement has run.
+    private static let emptyListPause = Duration.milliseconds(20)
+    /// The most readings of an empty list. They take two seconds, which is time for several announcements.
+    private static let emptyListReadsMax = 100
 
     let streams: Streams
     let node: Node
     let configuration: PortConfiguration
     /// The number of partitions of a topic for which no number is given.
-    let usualPartitionCount: Int
+    let defaultPartitionCount: Int
     let connections: Connections
     let arrivals = Arrivals()
     private let list: BrokerList.Handle
@@ -43,7 +37,7 @@ final class Broker: Sendable {
         self.streams = streams
         self.node = node
         self.configuration = configuration
-        usualPartitionCount = partitions
+        defaultPartitionCount = partitions
         connections = Connections(
             countMax: configuration.connectionsMax, bytesMax: await configuration.bufferLimit(on: node))
         var options = GroupOptions()
@@ -53,16 +47,20 @@ final class Broker: Sendable {
         }
     }
 
+    /// The number by which clients know this broker.
+    var id: Int { Self.hash(node.configuration.name) }
+
     /// False if the node has been cut off for so long that its clients should try other nodes.
-    var isInContact: Bool { node.timeSinceLeaseExpired < .seconds(2) }
+    var isInContact: Bool { node.timeSinceLeaseExpired < Self.isolationTimeMax }
 
     /// Returns when the streams answer on this node. Until then its port stays closed, so that clients use the other nodes.
     func waitUntilServing() async throws {
         while true {
             do {
-                return _ = try await streams.log.describe([])
+                _ = try await streams.log.describe([])
+                return
             } catch let error as LockstepError where error.isTransient {
-                try await Task.sleep(for: .milliseconds(100))
+                try await Task.sleep(for: Self.startupPause)
             }
         }
     }
@@ -72,19 +70,20 @@ final class Broker: Sendable {
         Int(text.utf8.reduce(0x811C_9DC5 as UInt32) { ($0 ^ UInt32($1)) &* 0x0100_0193 } >> 1)
     }
 
-    /// Returns the brokers by their numbers. There is at least one.
+    /// Returns the brokers in the order of their numbers. Throws if the list stays empty, so the result has at least one broker.
     func entries() async throws -> [BrokerList.Entry] {
-        for _ in 0..<100 {
-            if case let entries = try await list.entries(), !entries.isEmpty { return entries }
-            try await Task.sleep(for: .milliseconds(20))
+        for _ in 0..<Self.emptyListReadsMax {
+            let entries = try await list.entries()
+            if !entries.isEmpty { return entries }
+            try await Task.sleep(for: Self.emptyListPause)
         }
         throw CancellationError()
     }
 
     /// Keeps this broker in the list, also after an exclusion, and closes the connections while the node is cut off.
     func keepAnnouncing(_ address: NodeAddress) async {
-        let entry = BrokerList.Entry(id: Self.hash(node.configuration.name), address: address)
-        let list = list.within(.seconds(1))
+        let entry = BrokerList.Entry(id: id, address: address)
+        let list = list.within(Self.announcementTimeout)
         // The next round repeats a call that has failed. A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
             if !isInContact {
@@ -92,7 +91,7 @@ final class Broker: Sendable {
             } else if (try? await list.reading(.local).entries().contains(entry)) != true {
                 try? await list.announce(entry)
             }
-        } while (try? await Task.sleep(for: .milliseconds(250))) != nil
+        } while (try? await Task.sleep(for: Self.announcementPause)) != nil
     }
 
     /// Closes all connections in an outage, after the writes that have begun have had time for their errors.

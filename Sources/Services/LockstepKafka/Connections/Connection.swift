@@ -3,56 +3,6 @@ import LockstepServing
 import NIOCore
 import Synchronization
 
-/// The open connections of a server, with the bytes that each holds.
-final class Connections: Sendable {
-    /// The error for a connection beyond the limit.
-    struct TooMany: Error {}
-
-    private let (countMax, bytesMax): (Int, Int)
-    private let state = Mutex((all: [ObjectIdentifier: (connection: Connection, bytes: Int)](), bytes: 0))
-
-    init(countMax: Int, bytesMax: Int) {
-        self.countMax = countMax
-        self.bytesMax = bytesMax
-    }
-
-    /// The size of a response with which all connections together stay within the limit. A response is copied several times on its way.
-    var responseBytesMax: Int { min(4 << 20, max(64 << 10, bytesMax / (8 * state.withLock { max(1, $0.all.count) }))) }
-
-    fileprivate func add(_ connection: Connection) throws {
-        let channel = connection.channel
-        let id = ObjectIdentifier(channel)
-        try state.withLock { state in
-            guard state.all.count < countMax else { throw TooMany() }
-            state.all[id] = (connection, 0)
-        }
-        channel.closeFuture.whenComplete { _ in
-            self.state.withLock { $0.bytes -= $0.all.removeValue(forKey: id)?.bytes ?? 0 }
-        }
-    }
-
-    /// Notes the bytes of a connection, and closes the connection with the most if all together have too many.
-    fileprivate func note(_ bytes: Int, of channel: any Channel) {
-        let largest: (any Channel)? = state.withLock { state in
-            guard let former = state.all[ObjectIdentifier(channel)]?.bytes else { return nil }
-            state.all[ObjectIdentifier(channel)]?.bytes = bytes
-            state.bytes += bytes - former
-            return bytes > former && state.bytes > bytesMax
-                ? state.all.values.max { $0.bytes < $1.bytes }?.connection.channel : nil
-        }
-        largest?.close(promise: nil)
-    }
-
-    private var all: [Connection] { state.withLock { $0.all.values.map(\.connection) } }
-
-    var isEmpty: Bool { state.withLock { $0.all.isEmpty } }
-
-    func closeAll() { for connection in all { connection.channel.close(promise: nil) } }
-
-    /// Closes each connection as soon as it owes its client no answer.
-    func stopAll() { for connection in all { connection.stop() } }
-}
-
 /// The socket of one client. It reads only while the client's task waits for a request, so a client cannot fill the node's memory.
 final class Connection: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
@@ -68,9 +18,16 @@ final class Connection: ChannelInboundHandler, Sendable {
     private struct State {
         var phase = Phase.idle
         var input = ByteBuffer()
+        /// True if no further bytes will arrive.
         var hasEnded = false
+        /// The task that waits for bytes.
         var reader: CheckedContinuation<Void, Never>?
     }
+
+    /// The size from which a response counts against the limit of all connections. The socket takes a smaller response at once.
+    private static let countedResponseBytes = 4 << 10
+    /// The time after which a client that does not read its response is disconnected, so that the response's memory is freed.
+    private static let sendTimeout = TimeAmount.seconds(60)
 
     let channel: any Channel
     private let connections: Connections
@@ -112,13 +69,13 @@ final class Connection: ChannelInboundHandler, Sendable {
         }
     }
 
-    /// Sends bytes, and waits until the system has taken them. A client that does not read them has a minute.
+    /// Sends bytes, and waits until the system has taken them.
     func send(_ bytes: [UInt8]) async throws {
         let sent: EventLoopFuture<Void> = channel.writeAndFlush(channel.allocator.buffer(bytes: bytes))
-        let isLarge = bytes.count > 1 << 12
+        let isLarge = bytes.count > Self.countedResponseBytes
         if isLarge { connections.note(bytes.count + state.withLock { $0.input.readableBytes }, of: channel) }
-        let alarm = channel.eventLoop.scheduleTask(in: .seconds(60)) { self.channel.close(promise: nil) }
-        defer { alarm.cancel() }
+        let timer = channel.eventLoop.scheduleTask(in: Self.sendTimeout) { self.channel.close(promise: nil) }
+        defer { timer.cancel() }
         try await sent.get()
     }
 
@@ -135,23 +92,36 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     /// Lets a stop of the server close the connection.
     func endAnswer() {
-        let wasLast = state.withLock { state in
-            let wasLast = state.phase == .answeringLast
-            if state.phase == .answering { state.phase = .idle }
-            if wasLast { state.phase = .stopped }
-            return wasLast
+        let hasStopped = state.withLock { state in
+            switch state.phase {
+            case .answering:
+                state.phase = .idle
+                return false
+            case .answeringLast:
+                state.phase = .stopped
+                return true
+            case .idle, .stopped:
+                return false
+            }
         }
-        if wasLast { linger() }
+        if hasStopped { linger() }
     }
 
-    fileprivate func stop() {
-        let wasIdle = state.withLock { state in
-            let wasIdle = state.phase == .idle
-            if state.phase == .answering { state.phase = .answeringLast }
-            if wasIdle { state.phase = .stopped }
-            return wasIdle
+    /// Closes the connection as soon as it owes its client no answer.
+    func stop() {
+        let hasStopped = state.withLock { state in
+            switch state.phase {
+            case .idle:
+                state.phase = .stopped
+                return true
+            case .answering:
+                state.phase = .answeringLast
+                return false
+            case .answeringLast, .stopped:
+                return false
+            }
         }
-        if wasIdle { linger() }
+        if hasStopped { linger() }
     }
 
     /// Tells the client that no response follows, and closes the socket when the last response has had time to arrive.
@@ -167,11 +137,13 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     // MARK: - The socket
 
+    /// Changes the state, and wakes the task that waits for bytes.
     private func wake(after change: (inout State) -> Void) {
-        state.withLock { state in
+        let reader = state.withLock { state in
             change(&state)
             return state.reader.take()
-        }?.resume()
+        }
+        reader?.resume()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

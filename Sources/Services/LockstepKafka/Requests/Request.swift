@@ -1,136 +1,73 @@
 import LockstepStreams
 
-/// The kinds of request that the server answers, by their keys in [Kafka's protocol](https://kafka.apache.org/protocol).
-enum API: Int, CaseIterable {
-    case produce = 0, fetch, listOffsets, metadata
-    case offsetCommit = 8, offsetFetch, findCoordinator, joinGroup, heartbeat, leaveGroup, syncGroup, describeGroups,
-        listGroups
-    case saslHandshake, apiVersions, createTopics, deleteTopics, deleteRecords, initProducerID
-    case describeConfigs = 32, saslAuthenticate = 36, deleteGroups = 42, incrementalAlterConfigs = 44
-
-    /// The versions that the server answers. None has the flexible encoding, and every client in use can fall back to them.
-    var versions: ClosedRange<Int> {
-        switch self {
-        case .produce: 3...8
-        case .fetch: 4...11
-        case .listOffsets, .offsetFetch: 1...5
-        case .metadata: 0...8
-        case .offsetCommit: 1...7
-        case .joinGroup, .createTopics: 0...4
-        case .describeGroups, .deleteTopics: 0...3
-        case .findCoordinator, .heartbeat, .leaveGroup, .syncGroup, .listGroups, .apiVersions, .describeConfigs: 0...2
-        case .saslHandshake, .deleteRecords, .initProducerID, .saslAuthenticate, .deleteGroups: 0...1
-        case .incrementalAlterConfigs: 0...0
-        }
-    }
-
-    /// The first version that clients are told of. Older releases of librdkafka compress only if they find version 0 of `Produce`.
-    var firstListedVersion: Int { self == .produce ? 0 : versions.lowerBound }
-}
-
-/// The error codes of Kafka's protocol.
-enum ErrorCode: Int {
-    case none = 0, offsetOutOfRange, corruptMessage, unknownTopicOrPartition
-    case messageTooLarge = 10, offsetMetadataTooLarge = 12, coordinatorNotAvailable = 15, invalidTopic = 17,
-        invalidRequiredAcks = 21
-    case illegalGeneration, inconsistentGroupProtocol, invalidGroupID, unknownMemberID, invalidSessionTimeout,
-        rebalanceInProgress
-    case unsupportedSaslMechanism = 33, illegalSaslState, unsupportedVersion, topicAlreadyExists, invalidPartitions
-    case invalidConfig = 40, invalidRequest = 42, policyViolation = 44, outOfOrderSequenceNumber,
-        duplicateSequenceNumber, invalidProducerEpoch
-    case transactionalIDAuthorizationFailed = 53, storageError = 56, saslAuthenticationFailed = 58
-    case nonEmptyGroup = 68, groupIDNotFound, memberIDRequired = 79
-
-    init(_ error: StreamError) {
-        self =
-            switch error {
-            case .noSuchStream, .noSuchPartition: .unknownTopicOrPartition
-            case .streamExists: .topicAlreadyExists
-            case .invalidName: .invalidTopic
-            case .invalidPartitionCount: .invalidPartitions
-            case .invalidRetention: .invalidConfig
-            case .offsetOutOfRange: .offsetOutOfRange
-            case .batchTooLarge: .messageTooLarge
-            case .corruptBatch: .corruptMessage
-            case .outOfOrder: .outOfOrderSequenceNumber
-            case .staleEpoch: .invalidProducerEpoch
-            case .sequencePassed: .duplicateSequenceNumber
-            case .invalidGroupName: .invalidGroupID
-            case .noSuchGroup: .groupIDNotFound
-            case .groupInUse: .nonEmptyGroup
-            case .unknownMember: .unknownMemberID
-            case .staleGeneration: .illegalGeneration
-            case .rebalancing: .rebalanceInProgress
-            case .incompatibleMember: .inconsistentGroupProtocol
-            case .invalidSessionTimeout: .invalidSessionTimeout
-            case .noteTooLong: .offsetMetadataTooLarge
-            case .limitReached: .policyViolation
-            }
-    }
-}
-
-/// An error as a client gets it. Only some responses have room for the message.
-struct Refusal: Error {
-    let code: ErrorCode
-    let message: String
-
-    init(_ code: ErrorCode, _ message: String) {
-        self.code = code
-        self.message = message
-    }
-
-    init(_ error: StreamError) { self.init(ErrorCode(error), error.description) }
-
-    static let noTransactions = Refusal(
-        .transactionalIDAuthorizationFailed, "Lockstep has no Kafka transactions. Remove the setting transactional.id.")
-}
-
 /// One request with its response, which a method of ``Session`` reads and writes in place.
+///
+/// Those methods call each field by its name in [Kafka's protocol](https://kafka.apache.org/protocol). They stop reading a request
+/// after the last field that they need.
 final class Request {
+    /// The position of the field `message_size` in a response, which counts the bytes after that field.
+    private static let messageSize = 0..<4
+
     /// Nil if the server does not know the request.
     let api: API?
     let version: Int
-    let client: String
+    /// The name that the client has given itself.
+    let clientID: String
+    /// The part of the request that has not been read.
     var input: ByteReader
+    /// The response so far.
     var output = ByteWriter()
 
-    /// Reads the header of a request, and writes that of the response.
+    /// Reads the header of a request, and writes the header of the response.
     init(_ frame: [UInt8]) throws {
         input = ByteReader(frame[...])
-        (api, version) = (API(rawValue: try input.int16()), try input.int16())
-        output.int32(0)
-        output.int32(try input.int32())
-        client = try input.string()
+        let apiKey = try input.int16()
+        api = API(rawValue: apiKey)
+        version = try input.int16()
+        let correlationID = try input.int32()
+        clientID = try input.string()
+
+        output.int32(0)  // message_size, which `response` sets
+        output.int32(correlationID)
     }
 
     var isSupported: Bool { api?.versions.contains(version) == true }
 
-    /// The whole response; no bytes if the client expects none.
+    /// The whole response; no bytes after ``discardResponse()``.
     var response: [UInt8] {
-        if !output.written.isEmpty { output.written.overwrite(0..<4, with: output.written.count - 4) }
+        guard !output.written.isEmpty else { return [] }
+        output.written.overwrite(Self.messageSize, with: output.written.count - Self.messageSize.upperBound)
         return output.written
     }
 
-    /// Writes the time for which the client was throttled, if the response has that field from a version on.
-    func writeThrottle(since first: Int = 0) { if version >= first { output.int32(0) } }
+    /// Drops the response, for a client that expects none.
+    func discardResponse() { output.written = [] }
 
-    /// Reads the usual list of topics, each with a list of partitions that begin with their index. No partition may occur twice.
+    /// Writes the field `throttle_time_ms`, if the response has that field from a version on. The server never throttles a client.
+    func writeThrottleTime(since firstVersion: Int = 0) {
+        if version >= firstVersion { output.int32(0) }
+    }
+
+    /// Reads the usual list of topics, each with a list of partitions. Throws if a partition occurs twice.
+    ///
+    /// - Parameter item: Reads the fields of a partition that follow its index.
     func readTopics<Item>(_ item: (inout ByteReader, PartitionName) throws -> Item) throws -> Topics<Item> {
         var seen = Set<PartitionName>()
         return try input.array { input in
             let name = try input.string()
-            return (
-                name,
-                try input.array { input in
-                    let partition = PartitionName(name, try input.int32())
-                    guard seen.insert(partition).inserted else { throw ByteReader.Malformed() }
-                    return (partition.index, try item(&input, partition))
-                }
-            )
+            let partitions = try input.array { input in
+                let partitionIndex = try input.int32()
+                let partition = PartitionName(name, partitionIndex)
+                guard seen.insert(partition).inserted else { throw ByteReader.Malformed() }
+                return (index: partitionIndex, item: try item(&input, partition))
+            }
+            return (name, partitions)
         }
     }
 
     /// Writes the topics and partitions of a request, each partition with the next of some results.
+    ///
+    /// - Parameter write: Writes the fields of a partition that follow its index.
     func writeTopics<Item, Result>(
         _ topics: Topics<Item>, _ results: some Sequence<Result>, _ write: (inout ByteWriter, Result) -> Void
     ) {
@@ -145,13 +82,8 @@ final class Request {
     }
 }
 
+/// The topics of a request, with an item for each of their partitions.
 typealias Topics<Item> = [(name: String, partitions: [(index: Int, item: Item)])]
 
 /// Returns the items of all partitions, in their order.
 func items<Item>(of topics: Topics<Item>) -> [Item] { topics.flatMap { $0.partitions.map(\.item) } }
-
-extension ByteWriter {
-    mutating func code(_ refusal: Refusal?) { int16(refusal?.code.rawValue ?? 0) }
-
-    mutating func code(of result: PartitionResult) { int16(result.error.map(ErrorCode.init)?.rawValue ?? 0) }
-}

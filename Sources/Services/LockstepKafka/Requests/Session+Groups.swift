@@ -4,50 +4,69 @@ import NIOCore
 
 // The requests of consumer groups. The groups are replicated state, so a member keeps its assignment when its coordinator dies.
 extension Session {
+    /// The `key_type` of a consumer group. The only other type is that of a transaction.
+    private static let groupKeyType = 0
+
     func findCoordinator(_ request: Request) async throws {
-        let name = try request.input.string()
-        let refusal = try request.version >= 1 && request.input.int8() != 0 ? Refusal.noTransactions : nil
+        let key = try request.input.string()
+        let keyType = request.version >= 1 ? try request.input.int8() : Self.groupKeyType
+
+        let refusal = keyType == Self.groupKeyType ? nil : Refusal.noTransactions
         let brokers = try await broker.entries()
-        request.writeThrottle(since: 1)
-        request.output.code(refusal)
-        if request.version >= 1 { request.output.string(refusal?.message) }
-        request.output.broker(refusal == nil ? brokers[Broker.hash(name) % brokers.count] : nil)
+
+        request.writeThrottleTime(since: 1)
+        request.output.errorCode(refusal)
+        if request.version >= 1 { request.output.errorMessage(refusal) }
+        request.output.broker(refusal == nil ? brokers.coordinator(of: key) : nil)
     }
 
     func joinGroup(_ request: Request) async throws {
-        let name = try request.input.string()
-        let sessionTimeout = try request.input.int32()
-        let rebalanceTimeout = request.version >= 1 ? try request.input.int32() : sessionTimeout
-        var member = ConsumerGroup.Member(
-            id: try request.input.string(), client: request.client,
-            host: "/\(connection.channel.remoteAddress?.ipAddress ?? "")",
-            kind: try request.input.string(),
-            strategies: try request.input.array {
-                ConsumerGroup.Strategy(try $0.string(), subscription: try $0.bytes())
-            },
-            sessionTimeout: sessionTimeout, rebalanceTimeout: rebalanceTimeout)
-        lostGroup = nil
-        let isNew = member.id.isEmpty
-        if isNew { member.id = try await log.newMember(for: request.client) }
-        let joined = try await attempt {
-            guard !isNew || request.version < 4 else { throw Refusal(.memberIDRequired, "") }
-            return try await log.joinAndWait(name, as: member)
+        let groupID = try request.input.string()
+        let sessionTimeoutMs = try request.input.int32()
+        let rebalanceTimeoutMs = request.version >= 1 ? try request.input.int32() : sessionTimeoutMs
+        var memberID = try request.input.string()
+        let protocolType = try request.input.string()
+        let protocols = try request.input.array { input in
+            let name = try input.string()
+            let metadata = try input.bytes()
+            return ConsumerGroup.Strategy(name, subscription: metadata)
         }
-        let group = joined.value
-        request.writeThrottle(since: 2)
-        request.output.code(joined.failure)
-        request.output.int32(group?.generation ?? -1)
-        for text in [group?.strategy, group?.members.first?.id, member.id] { request.output.string(text ?? "") }
-        request.output.array(group?.members.first?.id == member.id ? group?.members ?? [] : []) { output, member in
-            output.string(member.id)
-            output.bytes(member.subscription(for: group?.strategy ?? "") ?? [])
+
+        lostGroup = nil
+        let isNew = memberID.isEmpty
+        if isNew { memberID = try await log.newMember(for: request.clientID) }
+        let member = ConsumerGroup.Member(
+            id: memberID, client: request.clientID, host: "/\(connection.channel.remoteAddress?.ipAddress ?? "")",
+            kind: protocolType, strategies: protocols, sessionTimeout: sessionTimeoutMs,
+            rebalanceTimeout: rebalanceTimeoutMs)
+        let joined = try await attempt {
+            // From version 4 on, a new member first gets its ID, and joins with a second request.
+            if isNew, request.version >= 4 { throw Refusal(.memberIDRequired, "") }
+            return try await log.joinAndWait(groupID, as: member)
+        }
+
+        let generationID = joined.value?.generation ?? -1
+        let protocolName = joined.value?.strategy ?? ""
+        let members = joined.value?.members ?? []
+        let leader = members.first?.id ?? ""
+        request.writeThrottleTime(since: 2)
+        request.output.errorCode(joined.failure)
+        request.output.int32(generationID)
+        request.output.string(protocolName)
+        request.output.string(leader)
+        request.output.string(memberID)
+        request.output.array(memberID == leader ? members : []) { output, member in
+            output.string(member.id)  // member_id
+            output.bytes(member.subscription(for: protocolName) ?? [])  // metadata
         }
     }
 
+    /// Reads the three fields with which the requests of a member begin.
     private func readMembership(of request: Request) throws -> ConsumerGroup.Membership {
-        let group = try request.input.string()
-        let generation = try request.input.int32()
-        return ConsumerGroup.Membership(group: group, member: try request.input.string(), generation: generation)
+        let groupID = try request.input.string()
+        let generationID = try request.input.int32()
+        let memberID = try request.input.string()
+        return ConsumerGroup.Membership(group: groupID, member: memberID, generation: generationID)
     }
 
     /// Runs a call of a group's member, and notes if the group has gone on without that member.
@@ -55,115 +74,145 @@ extension Session {
         -> Result<Value, Refusal>
     {
         let result = try await attempt(call)
-        if [.unknownMemberID, .illegalGeneration].contains(result.failure?.code) { lostGroup = membership.group }
+        if let code = result.failure?.code, code == .unknownMemberID || code == .illegalGeneration {
+            lostGroup = membership.group
+        }
         return result
     }
 
     func syncGroup(_ request: Request) async throws {
         let membership = try readMembership(of: request)
-        let assignments = Dictionary(try request.input.array { (try $0.string(), try $0.bytes()) }) { $1 }
-        let assignment = try await attempt(as: membership) { try await log.syncAndWait(membership, assignments) }
-        request.writeThrottle(since: 1)
-        request.output.code(assignment.failure)
+        let assignments = try request.input.array { input in
+            let memberID = try input.string()
+            let assignment = try input.bytes()
+            return (memberID, assignment)
+        }
+
+        let byMember = Dictionary(assignments) { _, last in last }
+        let assignment = try await attempt(as: membership) { try await log.syncAndWait(membership, byMember) }
+
+        request.writeThrottleTime(since: 1)
+        request.output.errorCode(assignment.failure)
         request.output.bytes(assignment.value ?? [])
     }
 
     func heartbeat(_ request: Request) async throws {
         let membership = try readMembership(of: request)
         let refusal = try await attempt(as: membership) { try await log.heartbeat(membership) }.failure
-        request.writeThrottle(since: 1)
-        request.output.code(refusal)
+        request.writeThrottleTime(since: 1)
+        request.output.errorCode(refusal)
     }
 
     func leaveGroup(_ request: Request) async throws {
-        let group = try request.input.string()
-        let member = try request.input.string()
-        let refusal = try await attempt { try await log.leave(group, member: member) }.failure
-        request.writeThrottle(since: 1)
-        request.output.code(refusal)
+        let groupID = try request.input.string()
+        let memberID = try request.input.string()
+        let refusal = try await attempt { try await log.leave(groupID, member: memberID) }.failure
+        request.writeThrottleTime(since: 1)
+        request.output.errorCode(refusal)
     }
 
     // MARK: - Offsets
 
-    func commitOffsets(_ request: Request) async throws {
+    func offsetCommit(_ request: Request) async throws {
         let version = request.version
         let membership = try readMembership(of: request)
-        if version >= 7 { _ = try request.input.string() }
-        if (2...4).contains(version) { _ = try request.input.int64() }
+        if version >= 7 { try request.input.skip(String.self, "group_instance_id") }
+        if (2...4).contains(version) { try request.input.skip(Int64.self, "retention_time_ms") }
         let topics = try request.readTopics { input, partition in
-            let offset = try input.int64()
-            _ = try input.take(version == 1 ? 8 : version >= 6 ? 4 : 0)
-            return Position(partition, offset: offset, note: try input.string())
+            let committedOffset = try input.int64()
+            if version >= 6 { try input.skip(Int32.self, "committed_leader_epoch") }
+            if version == 1 { try input.skip(Int64.self, "commit_timestamp") }
+            let committedMetadata = try input.string()
+            return Position(partition, offset: committedOffset, note: committedMetadata)
         }
+
         let positions = items(of: topics)
-        let results = try await attempt(as: membership) {
+        let outcome = try await attempt(as: membership) {
             // aiokafka commits once more without a generation, as a tool does. After a restore, that offset would skip records.
-            guard membership.generation >= 0 || membership.group != lostGroup else { throw StreamError.unknownMember }
+            if membership.generation < 0, membership.group == lostGroup { throw StreamError.unknownMember }
             return try await log.commit(positions, as: membership, stream: nil)
         }
-        request.writeThrottle(since: 3)
-        request.writeTopics(
-            topics, results.value?.map { $0.error.map(Refusal.init) } ?? positions.map { _ in results.failure }
-        ) { $0.code($1) }
+        let refusals: [Refusal?] =
+            switch outcome {
+            case .success(let results): results.map { $0.error.map(Refusal.init) }
+            case .failure(let refusal): Array(repeating: refusal, count: positions.count)
+            }
+
+        request.writeThrottleTime(since: 3)
+        request.writeTopics(topics, refusals) { output, refusal in output.errorCode(refusal) }
     }
 
-    func fetchOffsets(_ request: Request) async throws {
+    func offsetFetch(_ request: Request) async throws {
         let version = request.version
-        let group = try request.input.string()
-        var peek = request.input
-        let asked = try peek.int32() == -1 ? nil : try request.readTopics { $1 }
-        let committed = try await log.committed(by: group, in: asked.map { Array(Set($0.map(\.name))) })
-        let positions = Dictionary(committed.map { ($0.partition, $0) }) { $1 }
-        let topics: Topics<PartitionName> =
-            asked
-            ?? Dictionary(grouping: committed.map(\.partition), by: \.stream).map { ($0, $1.map { ($0.index, $0) }) }
-        request.writeThrottle(since: 3)
+        let groupID = try request.input.string()
+        // A null array of topics asks for all positions of the group.
+        var lookahead = request.input
+        let asksForAll = try lookahead.int32() == -1
+        let asked = asksForAll ? nil : try request.readTopics { _, partition in partition }
+
+        let names = asked.map { Array(Set($0.map(\.name))) }
+        let committed = try await log.committed(by: groupID, in: names)
+        let positions = Dictionary(committed.map { ($0.partition, $0) }) { _, last in last }
+        let topics = asked ?? Self.topics(of: committed.map(\.partition))
+
+        request.writeThrottleTime(since: 3)
         request.writeTopics(topics, items(of: topics).map { positions[$0] }) { output, position in
-            output.int64(position?.offset ?? -1)
-            if version >= 5 { output.int32(-1) }
-            output.string(position?.note ?? "")
-            output.code(nil)
+            output.int64(position?.offset ?? -1)  // committed_offset
+            if version >= 5 { output.int32(-1) }  // committed_leader_epoch
+            output.string(position?.note ?? "")  // metadata
+            output.errorCode(nil)
         }
-        if version >= 2 { request.output.code(nil) }
+        if version >= 2 { request.output.errorCode(nil) }
+    }
+
+    /// Groups partitions by their topics.
+    private static func topics(of partitions: [PartitionName]) -> Topics<PartitionName> {
+        Dictionary(grouping: partitions, by: \.stream).map { name, partitions in
+            (name, partitions.map { (index: $0.index, item: $0) })
+        }
     }
 
     // MARK: - For tools
 
     func listGroups(_ request: Request) async throws {
         let groups = try await log.groupKinds().sorted(by: <)
-        request.writeThrottle(since: 1)
-        request.output.code(nil)
-        // A tool asks every broker, and joins the lists.
+        // A tool asks every broker and joins the lists, so each broker names only the groups that it coordinates.
         let brokers = try await broker.entries()
-        let own = Broker.hash(broker.node.configuration.name)
-        request.output.array(groups.filter { brokers[Broker.hash($0.key) % brokers.count].id == own }) {
-            output, group in
-            output.string(group.key)
-            output.string(group.value)
+        let coordinated = groups.filter { brokers.coordinator(of: $0.key).id == broker.id }
+
+        request.writeThrottleTime(since: 1)
+        request.output.errorCode(nil)
+        request.output.array(coordinated) { output, group in
+            output.string(group.key)  // group_id
+            output.string(group.value)  // protocol_type
         }
     }
 
     func describeGroups(_ request: Request) async throws {
-        let names = Set(try request.input.array { try $0.string() }).sorted()
-        request.writeThrottle(since: 1)
-        request.output.int32(names.count)
-        for name in names {
-            let group = try await log.group(name)
-            request.output.code(nil)
-            for text in [name, group?.phase.rawValue ?? "Dead", group?.kind, group?.strategy] {
-                request.output.string(text ?? "")
-            }
+        let groupIDs = Set(try request.input.array { try $0.string() }).sorted()
+        request.writeThrottleTime(since: 1)
+        request.output.int32(groupIDs.count)  // groups
+        for groupID in groupIDs {
+            let group = try await log.group(groupID)
+            let protocolName = group?.strategy ?? ""
+            request.output.errorCode(nil)
+            request.output.string(groupID)
+            request.output.string(group?.phase.rawValue ?? "Dead")  // group_state
+            request.output.string(group?.kind ?? "")  // protocol_type
+            request.output.string(protocolName)  // protocol_data
             request.output.array(group?.members ?? []) { output, member in
-                for text in [member.id, member.client, member.host] { output.string(text) }
-                output.bytes(member.subscription(for: group?.strategy ?? "") ?? [])
-                output.bytes(member.assignment)
+                output.string(member.id)  // member_id
+                output.string(member.client)  // client_id
+                output.string(member.host)  // client_host
+                output.bytes(member.subscription(for: protocolName) ?? [])  // member_metadata
+                output.bytes(member.assignment)  // member_assignment
             }
-            if request.version >= 3 { request.output.unknownOperations() }
+            if request.version >= 3 { request.output.unknownAuthorizedOperations() }
         }
     }
 
     func deleteGroups(_ request: Request) async throws {
-        request.writeThrottle()
-        try await answerEachName(of: request) { try await log.deleteGroup($0) }
+        request.writeThrottleTime()
+        try await answerEachName(of: request) { groupID in try await log.deleteGroup(groupID) }
     }
 }

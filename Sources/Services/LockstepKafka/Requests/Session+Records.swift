@@ -3,55 +3,77 @@ import LockstepStreams
 
 // The requests that write and read records.
 extension Session {
-    /// Stores the batches of several requests in one update. Returns false if a client that expects no response has lost a batch.
+    /// The valid values of `acks`: −1 for all replicas, 0 for no response, and 1 for the leader. Each write waits for all replicas.
+    private static let validAcks = -1...1
+    /// The value of `acks` with which a client expects no response.
+    private static let noAcks = 0
+    /// The longest wait of a fetch, in milliseconds. While a fetch waits, its session does not notice that the client has gone.
+    private static let fetchWaitMsMax = 30_000
+    /// The pause before a fetch that has some records reads again, so that it does not cause a query for each new record.
+    private static let refetchPause = Duration.milliseconds(10)
+    /// The `timestamp` with which `ListOffsets` asks for the offset of the next record.
+    private static let latestTimestamp = -1
+    /// The `timestamp` with which `ListOffsets` asks for the first offset that is kept.
+    private static let earliestTimestamp = -2
+
+    // MARK: - Writing
+
+    /// Stores the batches of several requests in one update.
+    ///
+    /// - Returns: False if a client that expects no response has lost a batch. Only a closed connection can tell that client.
     func produce(_ requests: [Request]) async throws -> Bool {
         let parsed = try requests.map { request in
-            let isTransactional = try request.input.optionalString() != nil
+            let transactionalID = try request.input.optionalString()
             let acks = try request.input.int16()
-            let _ = try request.input.int32()
+            try request.input.skip(Int32.self, "timeout_ms")
             let topics = try request.readTopics { input, partition in
-                Self.check(try input.bytes(), for: partition, acks: acks, isTransactional: isTransactional)
+                let records = try input.bytes()
+                return Self.check(records, for: partition, acks: acks, isTransactional: transactionalID != nil)
             }
             return (acks: acks, topics: topics)
         }
+
         let appends = parsed.flatMap { items(of: $0.topics).compactMap(\.value) }
         let stored = try await attempt { appends.isEmpty ? [] : try await log.append(appends) }
+
+        // The log has a result for each batch that has passed the check, unless it has refused the whole update.
         var results = (stored.value ?? []).makeIterator()
         var staysOpen = true
         for (request, (acks, topics)) in zip(requests, parsed) {
-            let outcomes = items(of: topics).map { item in
-                let result = item.failure == nil ? results.next() : nil
-                return (
-                    result: result ?? PartitionResult(),
-                    refusal: item.failure ?? stored.failure ?? result?.error.map(Refusal.init)
-                )
+            let version = request.version
+            let outcomes = items(of: topics).map { checked -> (result: PartitionResult, refusal: Refusal?) in
+                if let refusal = checked.failure { return (PartitionResult(), refusal) }
+                guard let result = results.next() else { return (PartitionResult(), stored.failure) }
+                return (result, result.error.map(Refusal.init))
             }
-            request.writeTopics(topics, outcomes) { [version = request.version] output, outcome in
-                output.code(outcome.refusal)
-                output.int64(outcome.result.offset)
-                output.int64(-1)
-                if version >= 5 { output.int64(outcome.result.start) }
+            request.writeTopics(topics, outcomes) { output, outcome in
+                output.errorCode(outcome.refusal)
+                output.int64(outcome.result.offset)  // base_offset
+                output.int64(-1)  // log_append_time_ms
+                if version >= 5 { output.int64(outcome.result.start) }  // log_start_offset
                 if version >= 8 {
-                    output.int32(0)
-                    output.string(outcome.refusal?.message)
+                    output.emptyArray()  // record_errors
+                    output.errorMessage(outcome.refusal)
                 }
             }
-            request.writeThrottle()
-            guard acks == 0 else { continue }
-            request.output.written = []
-            staysOpen = staysOpen && outcomes.allSatisfy { $0.refusal == nil }
+            request.writeThrottleTime()
+            if acks == Self.noAcks {
+                request.discardResponse()
+                if outcomes.contains(where: { $0.refusal != nil }) { staysOpen = false }
+            }
         }
         return staysOpen
     }
 
-    private static func check(_ bytes: [UInt8], for partition: PartitionName, acks: Int, isTransactional: Bool)
+    /// Checks a batch on the node of its producer, so that the replicas need not parse its records.
+    private static func check(_ records: [UInt8], for partition: PartitionName, acks: Int, isTransactional: Bool)
         -> Result<Append, Refusal>
     {
-        guard (-1...1).contains(acks) else {
+        guard validAcks.contains(acks) else {
             return .failure(Refusal(.invalidRequiredAcks, "Set acks to all, 1 or 0."))
         }
         do {
-            let batch = try RecordBatch(bytes)
+            let batch = try RecordBatch(records)
             guard !isTransactional, !batch.isTransactional else { return .failure(.noTransactions) }
             return .success(Append(try batch.checked(), to: partition))
         } catch {
@@ -59,85 +81,113 @@ extension Session {
         }
     }
 
-    func initProducer(_ request: Request) async throws {
-        let isTransactional = try request.input.optionalString() != nil
-        let producer = isTransactional ? .failure(.noTransactions) : try await attempt { try await log.newProducer() }
-        request.writeThrottle()
-        request.output.code(producer.failure)
-        request.output.int64(producer.value ?? -1)
-        request.output.int16(producer.value == nil ? -1 : 0)
+    func initProducerID(_ request: Request) async throws {
+        let transactionalID = try request.input.optionalString()
+        let producerID = try await attempt {
+            guard transactionalID == nil else { throw Refusal.noTransactions }
+            return try await log.newProducer()
+        }
+        request.writeThrottleTime()
+        request.output.errorCode(producerID.failure)
+        request.output.int64(producerID.value ?? -1)
+        request.output.int16(producerID.value == nil ? -1 : 0)  // producer_epoch
     }
+
+    func deleteRecords(_ request: Request) async throws {
+        let topics = try request.readTopics { input, partition in Position(partition, offset: try input.int64()) }
+        let results = try await log.removeRecords(before: items(of: topics))
+        request.writeThrottleTime()
+        request.writeTopics(topics, results) { output, result in
+            output.int64(result.start)  // low_watermark
+            output.errorCode(of: result)
+        }
+    }
+
+    // MARK: - Reading
 
     func fetch(_ request: Request) async throws {
         let version = request.version
-        _ = try request.input.int32()
-        let wait = try request.input.int32()
-        let wantedMin = try request.input.int32()
-        let wantedMax = try request.input.int32()
-        let bytesMax = min(wantedMax, broker.connections.responseBytesMax)
-        let bytesMin = min(wantedMin, max(1, bytesMax / 2))
-        // The isolation level does not matter without transactions, and the response declines a fetch session.
-        _ = try request.input.take(version >= 7 ? 9 : 1)
-        let topics = try request.readTopics { input, partition in
-            if version >= 9 { _ = try input.int32() }
-            let offset = try input.int64()
-            if version >= 5 { _ = try input.int64() }
-            return Fetch(partition, from: offset, bytesMax: try input.int32())
-        }
-        let fetches = items(of: topics)
-        let results = try await broker.arrivals.watching(fetches.map(\.partition), milliseconds: min(wait, 30_000)) {
-            arrivals in
-            var results = try await log.fetch(fetches, bytesMax: bytesMax)
-            while results.reduce(0, { $0 + $1.bytes.count }) < bytesMin, results.allSatisfy({ $0.error == nil }),
-                await arrivals.next() != nil
-            {
-                // A client that waits for many bytes must not cause a query for each record.
-                if results.contains(where: { !$0.bytes.isEmpty }) { try await Task.sleep(for: .milliseconds(10)) }
-                results = try await log.reading(.local).fetch(fetches, bytesMax: bytesMax)
-            }
-            return results
-        }
-        request.writeThrottle()
+        try request.input.skip(Int32.self, "replica_id")
+        let maxWaitMs = try request.input.int32()
+        let minBytes = try request.input.int32()
+        let maxBytes = try request.input.int32()
+        // Without transactions, all levels read the same records.
+        try request.input.skip(Int8.self, "isolation_level")
         if version >= 7 {
-            request.output.code(nil)
-            request.output.int32(0)
+            try request.input.skip(Int32.self, "session_id")
+            try request.input.skip(Int32.self, "session_epoch")
+        }
+        let topics = try request.readTopics { input, partition in
+            if version >= 9 { try input.skip(Int32.self, "current_leader_epoch") }
+            let fetchOffset = try input.int64()
+            if version >= 5 { try input.skip(Int64.self, "log_start_offset") }
+            let partitionMaxBytes = try input.int32()
+            return Fetch(partition, from: fetchOffset, bytesMax: partitionMaxBytes)
+        }
+
+        let bytesMax = min(maxBytes, broker.connections.responseBytesMax)
+        // Whole batches seldom fill a response exactly, so a fetch that waited for all of it would wait until its deadline.
+        let bytesMin = min(minBytes, max(1, bytesMax / 2))
+        let results = try await read(
+            items(of: topics), bytesMin: bytesMin, bytesMax: bytesMax, waitMs: min(maxWaitMs, Self.fetchWaitMsMax))
+
+        request.writeThrottleTime()
+        if version >= 7 {
+            request.output.errorCode(nil)
+            request.output.int32(0)  // session_id, which declines a fetch session
         }
         request.writeTopics(topics, results) { output, result in
-            output.code(of: result)
-            for _ in 0..<2 { output.int64(result.end) }
-            if version >= 5 { output.int64(result.start) }
-            output.int32(0)
-            if version >= 11 { output.int32(-1) }
-            output.bytes(result.bytes)
+            output.errorCode(of: result)
+            output.int64(result.end)  // high_watermark
+            output.int64(result.end)  // last_stable_offset
+            if version >= 5 { output.int64(result.start) }  // log_start_offset
+            output.emptyArray()  // aborted_transactions
+            if version >= 11 { output.int32(-1) }  // preferred_read_replica
+            output.bytes(result.bytes)  // records
+        }
+    }
+
+    /// Reads batches, and reads again as records arrive, until the results have `bytesMin` bytes or an error, or the wait is over.
+    private func read(_ fetches: [Fetch], bytesMin: Int, bytesMax: Int, waitMs: Int) async throws -> [PartitionResult] {
+        try await broker.arrivals.watching(fetches.map(\.partition), milliseconds: waitMs) { arrivals in
+            var results = try await log.fetch(fetches, bytesMax: bytesMax)
+            while true {
+                let byteCount = results.reduce(0) { $0 + $1.bytes.count }
+                let isComplete = byteCount >= bytesMin || results.contains { $0.error != nil }
+                guard !isComplete, await arrivals.next() != nil else { return results }
+                if byteCount > 0 { try await Task.sleep(for: Self.refetchPause) }
+                // This node's replica has published the arrival, so it has the new records.
+                results = try await log.reading(.local).fetch(fetches, bytesMax: bytesMax)
+            }
         }
     }
 
     func listOffsets(_ request: Request) async throws {
         let version = request.version
-        _ = try request.input.take(version >= 2 ? 5 : 4)
+        try request.input.skip(Int32.self, "replica_id")
+        if version >= 2 { try request.input.skip(Int8.self, "isolation_level") }
         let topics = try request.readTopics { input, partition in
-            if version >= 4 { _ = try input.int32() }
-            return (partition: partition, time: try input.int64())
+            if version >= 4 { try input.skip(Int32.self, "current_leader_epoch") }
+            return (partition: partition, timestamp: try input.int64())
         }
-        let asked = items(of: topics)
-        let results = try await log.search(asked.map(\.partition), times: asked.map(\.time))
-        request.writeThrottle(since: 2)
-        request.writeTopics(topics, zip(asked.map(\.time), results)) { output, pair in
-            let (time, result) = pair
-            output.code(of: result)
-            output.int64(result.time)
-            output.int64(time == -1 ? result.end : time == -2 ? result.start : result.offset)
-            if version >= 4 { output.int32(-1) }
-        }
-    }
 
-    func deleteRecords(_ request: Request) async throws {
-        let topics = try request.readTopics { Position($1, offset: try $0.int64()) }
-        let results = try await log.removeRecords(before: items(of: topics))
-        request.writeThrottle()
-        request.writeTopics(topics, results) { output, result in
-            output.int64(result.start)
-            output.code(of: result)
+        let asked = items(of: topics)
+        let timestamps = asked.map(\.timestamp)
+        let results = try await log.search(asked.map(\.partition), times: timestamps)
+
+        request.writeThrottleTime(since: 2)
+        request.writeTopics(topics, zip(timestamps, results)) { output, answer in
+            let (timestamp, result) = answer
+            let offset =
+                switch timestamp {
+                case Self.latestTimestamp: result.end
+                case Self.earliestTimestamp: result.start
+                default: result.offset
+                }
+            output.errorCode(of: result)
+            output.int64(result.time)  // timestamp
+            output.int64(offset)
+            if version >= 4 { output.int32(-1) }  // leader_epoch
         }
     }
 }

@@ -16,7 +16,14 @@ final class Session {
     }
 
     /// The error that ends a connection after its last response.
-    private struct Dismissal: Error {}
+    private struct CloseConnection: Error {}
+
+    /// The most bytes of a request. It leaves room for four batches of the greatest size.
+    private static let requestBytesMax = 64 << 20
+    /// The most bytes of a request before the login, so that a client without the password cannot fill the node's memory.
+    private static let loginBytesMax = 16 << 10
+    /// The only SASL mechanism.
+    private static let plainMechanism = "PLAIN"
 
     let connection: Connection
     let broker: Broker
@@ -37,15 +44,16 @@ final class Session {
     /// Serves the client until it leaves.
     func run() async {
         defer { connection.close() }
-        let alarm = Broker.loop.eventLoop.scheduleTask(in: PortConfiguration.loginTimeout) {
+        let loginTimer = Broker.loop.eventLoop.scheduleTask(in: PortConfiguration.loginTimeout) {
             [channel = connection.channel] in
             channel.close(promise: nil)
         }
         while true {
-            if isAuthenticated { alarm.cancel() }
-            var frames = await connection.receive(bytesMax: isAuthenticated ? 64 << 20 : 16 << 10)[...]
+            if isAuthenticated { loginTimer.cancel() }
+            let bytesMax = isAuthenticated ? Self.requestBytesMax : Self.loginBytesMax
+            var frames = await connection.receive(bytesMax: bytesMax)[...]
+            guard !frames.isEmpty else { return }
             do {
-                guard !frames.isEmpty else { return }
                 while !frames.isEmpty { try await answerFirst(of: &frames) }
             } catch {
                 // The closed connection is the error that the client gets.
@@ -54,22 +62,30 @@ final class Session {
         }
     }
 
+    /// Answers the first of some requests, and removes the requests that it has answered.
     private func answerFirst(of frames: inout ArraySlice<[UInt8]>) async throws {
-        guard connection.beginAnswer() else { throw Dismissal() }
+        guard connection.beginAnswer() else { throw CloseConnection() }
         defer { connection.endAnswer() }
         let frame = frames.removeFirst()
         if case .awaitsCredentials(isBare: true) = login {
-            guard authenticate(frame) == nil else { throw Dismissal() }
+            guard authenticate(frame) == nil else { throw CloseConnection() }
+            // The answer is a frame of the length 0.
             return try await connection.send([0, 0, 0, 0])
         }
         let request = try Request(frame)
         guard let api = request.api, request.isSupported else { return try await refuseVersion(of: request) }
-        guard broker.isInContact, isAuthenticated || [.apiVersions, .saslHandshake, .saslAuthenticate].contains(api)
-        else { throw Dismissal() }
-        // These requests may wait long, and a client repeats them at another broker without harm, so a stop does not wait for them.
-        if api == .fetch || api == .joinGroup || api == .syncGroup { connection.endAnswer() }
-        guard api == .produce else { return try await answer(request, api) }
-        // The batches of a pipeline share one write to the disks.
+        guard broker.isInContact, isAuthenticated || api.isAllowedBeforeLogin else { throw CloseConnection() }
+        // A server that stops does not wait for such a request.
+        if api.mayWaitLong { connection.endAnswer() }
+        if api == .produce {
+            try await answerProduce(request, followedBy: &frames)
+        } else {
+            try await answer(request, api)
+        }
+    }
+
+    /// Answers a `Produce` together with those that follow it directly, so that their batches share one write to the disks.
+    private func answerProduce(_ request: Request, followedBy frames: inout ArraySlice<[UInt8]>) async throws {
         var requests = [request]
         // A malformed request stays in `frames`, and fails when its turn comes.
         while let next = frames.first.flatMap({ try? Request($0) }), next.api == .produce, next.isSupported {
@@ -77,41 +93,43 @@ final class Session {
             frames.removeFirst()
         }
         let staysOpen = try await produce(requests)
-        if case let bytes = requests.flatMap(\.response), !bytes.isEmpty { try await connection.send(bytes) }
-        guard staysOpen else { throw Dismissal() }
+        let responses = requests.flatMap(\.response)
+        if !responses.isEmpty { try await connection.send(responses) }
+        guard staysOpen else { throw CloseConnection() }
     }
 
     private func answer(_ request: Request, _ api: API) async throws {
         var staysOpen = true
         switch api {
+        // `answerProduce` takes these requests.
         case .produce: break
         case .fetch: try await fetch(request)
         case .listOffsets: try await listOffsets(request)
         case .deleteRecords: try await deleteRecords(request)
-        case .initProducerID: try await initProducer(request)
-        case .metadata: try await describeCluster(request)
+        case .initProducerID: try await initProducerID(request)
+        case .metadata: try await metadata(request)
         case .createTopics: try await createTopics(request)
         case .deleteTopics: try await deleteTopics(request)
         case .describeConfigs: try await describeConfigs(request)
-        case .incrementalAlterConfigs: try await alterConfigs(request)
+        case .incrementalAlterConfigs: try await incrementalAlterConfigs(request)
         case .findCoordinator: try await findCoordinator(request)
         case .joinGroup: try await joinGroup(request)
         case .syncGroup: try await syncGroup(request)
         case .heartbeat: try await heartbeat(request)
         case .leaveGroup: try await leaveGroup(request)
-        case .offsetCommit: try await commitOffsets(request)
-        case .offsetFetch: try await fetchOffsets(request)
+        case .offsetCommit: try await offsetCommit(request)
+        case .offsetFetch: try await offsetFetch(request)
         case .describeGroups: try await describeGroups(request)
         case .listGroups: try await listGroups(request)
         case .deleteGroups: try await deleteGroups(request)
         case .apiVersions:
             listVersions(request, refusal: nil)
-            request.writeThrottle(since: 1)
-        case .saslHandshake: staysOpen = try beginLogin(request)
-        case .saslAuthenticate: staysOpen = try finishLogin(request)
+            request.writeThrottleTime(since: 1)
+        case .saslHandshake: staysOpen = try saslHandshake(request)
+        case .saslAuthenticate: staysOpen = try saslAuthenticate(request)
         }
         try await connection.send(request.response)
-        guard staysOpen else { throw Dismissal() }
+        guard staysOpen else { throw CloseConnection() }
     }
 
     /// Runs a call of the log, and returns the errors that a client can handle. Throws the failures of the cluster.
@@ -130,9 +148,11 @@ final class Session {
     // MARK: - Versions
 
     private func listVersions(_ request: Request, refusal: Refusal?) {
-        request.output.code(refusal)
+        request.output.errorCode(refusal)
         request.output.array(API.allCases) { output, api in
-            for number in [api.rawValue, api.firstListedVersion, api.versions.upperBound] { output.int16(number) }
+            output.int16(api.rawValue)  // api_key
+            output.int16(api.firstListedVersion)  // min_version
+            output.int16(api.versions.upperBound)  // max_version
         }
     }
 
@@ -140,44 +160,45 @@ final class Session {
     private func refuseVersion(of request: Request) async throws {
         listVersions(request, refusal: Refusal(.unsupportedVersion, ""))
         try await connection.send(request.response)
-        guard request.api == .apiVersions else { throw Dismissal() }
+        guard request.api == .apiVersions else { throw CloseConnection() }
     }
 
     // MARK: - SASL
 
-    private func beginLogin(_ request: Request) throws -> Bool {
-        let isPlain = try request.input.string() == "PLAIN"
-        if isPlain { login = .awaitsCredentials(isBare: request.version == 0) }
-        request.output.code(isPlain ? nil : Refusal(.unsupportedSaslMechanism, ""))
-        request.output.array(["PLAIN"]) { $0.string($1) }
-        return isPlain
+    /// Returns false if the client has asked for an unknown mechanism.
+    private func saslHandshake(_ request: Request) throws -> Bool {
+        let mechanism = try request.input.string()
+        let isSupported = mechanism == Self.plainMechanism
+        if isSupported { login = .awaitsCredentials(isBare: request.version == 0) }
+        request.output.errorCode(isSupported ? nil : Refusal(.unsupportedSaslMechanism, ""))
+        request.output.array([Self.plainMechanism]) { $0.string($1) }  // mechanisms
+        return isSupported
     }
 
-    private func finishLogin(_ request: Request) throws -> Bool {
-        let refusal = authenticate(try request.input.bytes())
-        request.output.code(refusal)
-        request.output.string(refusal?.message)
-        request.output.bytes([])
-        if request.version >= 1 { request.output.int64(0) }
+    /// Returns false if the login has failed.
+    private func saslAuthenticate(_ request: Request) throws -> Bool {
+        let authBytes = try request.input.bytes()
+        let refusal = authenticate(authBytes)
+        request.output.errorCode(refusal)
+        request.output.errorMessage(refusal)
+        request.output.bytes([])  // auth_bytes
+        if request.version >= 1 { request.output.int64(0) }  // session_lifetime_ms, which says that the login never expires
         return refusal == nil
     }
 
-    /// Checks the credentials of RFC 4616: an identity, a user and a password, separated by zeros.
-    private func authenticate(_ credentials: [UInt8]) -> Refusal? {
+    /// Checks a message of the mechanism PLAIN (RFC 4616): `authzid`, `authcid` and `passwd`, separated by zeros.
+    private func authenticate(_ message: [UInt8]) -> Refusal? {
         guard case .awaitsCredentials = login else { return Refusal(.illegalSaslState, "Send SaslHandshake first.") }
-        let parts = credentials.split(separator: 0, maxSplits: 2, omittingEmptySubsequences: false)
-        guard parts.count == 3, broker.configuration.accepts(password: parts[2]), parts[1].elementsEqual("default".utf8)
-        else {
-            return Refusal(
-                .saslAuthenticationFailed, "The user or the password is wrong. The only user is \"default\".")
+        let failure = Refusal(
+            .saslAuthenticationFailed, "The user or the password is wrong. The only user is \"default\".")
+        let fields = message.split(separator: 0, maxSplits: 2, omittingEmptySubsequences: false)
+        guard fields.count == 3 else { return failure }
+        let authcid = fields[1]
+        let passwd = fields[2]
+        guard broker.configuration.accepts(password: passwd), authcid.elementsEqual("default".utf8) else {
+            return failure
         }
         login = .done
         return nil
     }
-}
-
-extension Result {
-    var value: Success? { if case .success(let value) = self { value } else { nil } }
-
-    var failure: Failure? { if case .failure(let error) = self { error } else { nil } }
 }
