@@ -39,36 +39,8 @@ public struct FileAttributes: Codable, Sendable, Hashable {
     public internal(set) var changed: Timestamp
 
     /// The type of the file.
-    public var kind: Kind { Kind(rawValue: mode & 0o170000) ?? .file }
+    public var kind: Kind { Kind(rawValue: mode & ModeBits.type) ?? .file }
 
     /// The permission bits, such as `0o644`. Mounts enforce them, and ``Files`` does not.
-    public var permissions: UInt32 { mode & 0o7777 }
-}
-
-/// A name in a directory.
-@Wire
-public struct DirectoryEntry: Codable, Sendable, Hashable {
-    /// The bytes of the name, which a mount may have created in any encoding.
-    public let nameBytes: [UInt8]
-    /// The attributes of the file that has the name.
-    public let attributes: FileAttributes
-    /// The position of the entry in its directory, which stays the same while the name exists.
-    package let position: UInt64
-
-    /// The name. Bytes that are not UTF-8 become U+FFFD.
-    public var name: String { String(decoding: nameBytes, as: UTF8.self) }
-}
-
-/// The space that a set of files takes.
-@Wire
-public struct FileUsage: Codable, Sendable, Hashable {
-    /// The most bytes that the files may take.
-    public let capacity: Int
-    /// The bytes of all contents, and ``bytesPerName`` for each name.
-    public let usedBytes: Int
-    /// The number of files, directories and links.
-    public let fileCount: Int
-
-    /// The bytes that each name counts, which is about the memory that it takes.
-    public static let bytesPerName = 512
+    public var permissions: UInt32 { mode & ModeBits.permissions }
 }

@@ -43,7 +43,7 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
 
     init(_ code: Code, _ path: [UInt8] = []) {
         self.code = code
-        self.path = String(decoding: path.prefix(4096), as: UTF8.self)
+        self.path = String(decoding: path.prefix(TreeLimits.pathBytesMax + 1), as: UTF8.self)
     }
 
     /// The cause and the fix, in sentences.

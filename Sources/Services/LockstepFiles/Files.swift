@@ -52,16 +52,15 @@ public struct Files: Sendable {
         var entries = [DirectoryEntry]()
         var directory = path.location
         while true {
-            let page = try await tree.list(directory, after: entries.last?.position ?? 0, count: 4096)
+            let position = entries.last?.position ?? 0
+            let page = try await tree.list(directory, after: position, count: TreeLimits.listedEntriesMax)
             entries += page
-            guard page.count >= 4096 else {
-                return entries.filter { $0.position > 2 }.sorted {
-                    $0.nameBytes.lexicographicallyPrecedes($1.nameBytes)
-                }
-            }
+            guard page.count >= TreeLimits.listedEntriesMax else { break }
             // The first entry is ".". By its number, the listing stays with this directory even if that is moved.
             directory = Location(entries[0].attributes.id)
         }
+        entries.removeAll { $0.position <= DirectoryEntry.parentPosition }
+        return entries.sorted { $0.nameBytes.lexicographicallyPrecedes($1.nameBytes) }
     }
 
     /// Returns the target of a symbolic link.
@@ -182,7 +181,7 @@ extension String {
 
 extension NewFile {
     fileprivate init(_ kind: FileAttributes.Kind, _ permissions: UInt32) {
-        self.init(mode: kind.rawValue | permissions & 0o7777, user: geteuid(), group: getegid())
+        self.init(mode: kind.rawValue | (permissions & ModeBits.permissions), user: geteuid(), group: getegid())
     }
 }
 
@@ -201,7 +200,8 @@ extension Node {
     {
         var options = options
         // The largest write of a mount fits into a quarter of this ring, and so travels in one piece.
-        options.ringBytes = options.ringBytes ?? 8 << 20
+        if options.ringBytes == nil { options.ringBytes = 8 << 20 }
+        // At the memory limit, programs must still be able to read files, and to remove or truncate them.
         options.allowedAtMemoryLimit.formUnion([
             "remove", "setAttributes", "open", "close", "lock", "setCapacity", "grantLease", "endLeases",
         ])

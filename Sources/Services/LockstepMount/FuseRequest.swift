@@ -3,51 +3,11 @@ import Glibc
 import Lockstep
 import LockstepFiles
 
-/// A request of the kernel, copied out of the memory of libfuse. Files are named by their inode numbers.
-enum FuseOperation: Sendable {
-    case lookUp(Location)
-    case attributes(UInt64)
-    /// Root asks whether it may execute a file. The kernel answers this itself if it checks the permissions.
-    case mayExecute(UInt64)
-    case setAttributes(AttributeChange, file: UInt64, handle: UInt64?)
-    case readLink(UInt64)
-    case create(Location, NewFile, content: Blob)
-    case link(UInt64, as: Location)
-    case remove(Location, isDirectory: Bool)
-    case move(Location, to: Location, MoveRule)
-    case list(UInt64, after: UInt64, bytesMax: Int)
-    case usage
-    case open(UInt64, user: UInt32, truncates: Bool)
-    case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
-    case read(UInt64, handle: UInt64, offset: Int, count: Int)
-    /// Without an offset, the bytes are appended.
-    case write(Blob, file: UInt64, handle: UInt64, offset: Int?)
-    /// A process closes one of its descriptors.
-    case flush(UInt64, handle: UInt64, owner: UInt64)
-    /// The last descriptor of an open file is closed.
-    case release(UInt64, handle: UInt64)
-    case lock(FileLock, file: UInt64, waits: Bool)
-    case testLock(FileLock)
-}
-
-/// The answer to a request of the kernel.
-enum FuseAnswer: Sendable {
-    /// An error number, or 0 for success.
-    case status(Int32)
-    case entry(FileAttributes)
-    case attributes(FileAttributes)
-    case target([UInt8])
-    case entries([DirectoryEntry], bytesMax: Int)
-    case usage(FileUsage)
-    case opened(handle: UInt64)
-    case created(FileAttributes, handle: UInt64)
-    case bytes([UInt8])
-    case written(Int)
-    case conflict(FileLock?)
-}
-
 /// A request that libfuse keeps until it is answered. Any thread may answer it, exactly once. This type holds that unsafe reference.
 struct FuseRequest: @unchecked Sendable {
+    /// The seconds for which the kernel may cache the names and attributes of files that never change. Any long time would do.
+    private static let immutableTimeout = 3600.0
+
     let pointer: fuse_req_t?
 
     var session: FuseSession { Unmanaged.fromOpaque(libfuse.req_userdata(pointer)!).takeUnretainedValue() }
@@ -61,7 +21,7 @@ struct FuseRequest: @unchecked Sendable {
     /// The user of the calling process.
     var user: UInt32 { libfuse.req_ctx(pointer)!.pointee.uid }
 
-    /// Returns a file with a mode that belongs to the calling process.
+    /// Returns a new file that has a mode, and belongs to the user and the group of the calling process.
     func newFile(_ mode: mode_t) -> NewFile {
         let caller = libfuse.req_ctx(pointer)!.pointee
         return NewFile(mode: mode, user: caller.uid, group: caller.gid)
@@ -71,12 +31,14 @@ struct FuseRequest: @unchecked Sendable {
     @discardableResult
     func send(_ answer: FuseAnswer) -> Bool {
         // The kernel may cache only files that never change.
-        let (isCached, seconds) = session.isImmutable ? (true, 3600.0) : (false, 0)
+        let isCached = session.isImmutable
+        let timeout = isCached ? Self.immutableTimeout : 0
+        // libfuse takes pointers, and Swift passes an array of one element as a pointer to that element.
         func entry(_ attributes: FileAttributes) -> [fuse_entry_param] {
             [
                 fuse_entry_param(
-                    ino: attributes.id, generation: 0, attr: stat(attributes), attr_timeout: seconds,
-                    entry_timeout: seconds)
+                    ino: attributes.id, generation: 0, attr: stat(attributes), attr_timeout: timeout,
+                    entry_timeout: timeout)
             ]
         }
         func file(_ handle: UInt64) -> [fuse_file_info] {
@@ -90,7 +52,7 @@ struct FuseRequest: @unchecked Sendable {
             switch answer {
             case .status(let number): libfuse.reply_err(pointer, number)
             case .entry(let attributes): libfuse.reply_entry(pointer, entry(attributes))
-            case .attributes(let attributes): libfuse.reply_attr(pointer, [stat(attributes)], seconds)
+            case .attributes(let attributes): libfuse.reply_attr(pointer, [stat(attributes)], timeout)
             case .target(let bytes): libfuse.reply_readlink(pointer, bytes.terminated)
             case .entries(let entries, let bytesMax): send(encode(entries, bytesMax: bytesMax))
             case .usage(let usage): libfuse.reply_statfs(pointer, [statvfs(usage)])

@@ -9,17 +9,19 @@ private nonisolated(unsafe) let loaded = lockstep_load_fuse()
 /// The functions of libfuse. A ``FuseSession`` exists only if they have been loaded.
 var libfuse: lockstep_fuse { loaded!.pointee }
 
-/// The reason why a directory cannot be mounted, in sentences.
-package struct MountError: Error, CustomStringConvertible {
-    package let description: String
-    /// True if this host or this process cannot mount any directory.
-    package var isUnavailable = false
-}
-
 /// A mounted directory, whose requests libfuse reads from the kernel. This type holds the unsafe references to the memory of libfuse.
 ///
 /// A process has one session, which is never freed, because requests may still be answered after the directory has been unmounted.
 final class FuseSession: @unchecked Sendable {
+    /// The longest wait for a request. Another thread may get the signal that ends the session, which does not end the wait.
+    private static let pollMilliseconds: Int32 = 200
+    /// The meaning of the flags of `renameat2`, for those flags that are supported.
+    private static let moveRules: [UInt32: MoveRule] = [
+        0: .replace,
+        1 << 0: .refuse,  // RENAME_NOREPLACE
+        1 << 1: .exchange,  // RENAME_EXCHANGE
+    ]
+
     /// True if the files never change, so that the kernel may cache them.
     let isImmutable: Bool
     private let receive: @Sendable (FuseOperation, FuseRequest) -> Void
@@ -61,8 +63,7 @@ final class FuseSession: @unchecked Sendable {
                 var device = pollfd(fd: libfuse.session_fd(session), events: Int16(POLLIN), revents: 0)
                 _ = fcntl(device.fd, F_SETFL, fcntl(device.fd, F_GETFL) | O_NONBLOCK)
                 while libfuse.session_exited(session) == 0 {
-                    // Another thread may get the signal, so this one looks for its effect now and then.
-                    guard poll(&device, 1, 200) > 0 else { continue }
+                    guard poll(&device, 1, Self.pollMilliseconds) > 0 else { continue }
                     let count = libfuse.session_receive_buf(session, &buffer)
                     if count > 0 {
                         libfuse.session_process_buf(session, &buffer)
@@ -91,79 +92,112 @@ final class FuseSession: @unchecked Sendable {
 
     // MARK: - Operations
 
+    /// The callbacks of libfuse. Their parameters have the names that `fuse_lowlevel.h` gives them; `fi` is the open file.
+    ///
     /// Operations that are missing get `ENOSYS`, after which the kernel no longer sends them. That makes `fsync` succeed at once, which
     /// is right because each write is durable when it is answered.
     private static var operations: fuse_lowlevel_ops {
-        var all = fuse_lowlevel_ops()
-        all.`init` = { _, connection in
+        var operations = fuse_lowlevel_ops()
+        operations.`init` = { _, conn in
             // The kernel must cache nothing, and clears the set-user-ID bit itself when it changes attributes.
             let unwanted =
                 FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ASYNC_DIO
-            connection?.pointee.want &= ~UInt32(unwanted)
+            conn?.pointee.want &= ~UInt32(unwanted)
         }
-        all.lookup = { pass($0, .lookUp(location($1, $2))) }
-        all.getattr = { request, file, _ in pass(request, .attributes(file)) }
-        all.access = { request, file, mask in
-            guard mask & X_OK != 0 else { return _ = FuseRequest(pointer: request).send(.status(0)) }
-            pass(request, .mayExecute(file))
+        addAttributeOperations(to: &operations)
+        addNameOperations(to: &operations)
+        addFileOperations(to: &operations)
+        addLockOperations(to: &operations)
+        return operations
+    }
+
+    private static func addAttributeOperations(to operations: inout fuse_lowlevel_ops) {
+        operations.lookup = { req, parent, name in pass(req, .lookUp(location(parent, name))) }
+        operations.getattr = { req, ino, _ in pass(req, .attributes(ino)) }
+        operations.access = { req, ino, mask in
+            guard mask & X_OK != 0 else { return answer(req, status: 0) }
+            pass(req, .mayExecute(ino))
         }
-        all.setattr = {
-            pass($0, .setAttributes(AttributeChange($2!.pointee, chosen: $3), file: $1, handle: $4?.pointee.fh))
+        operations.setattr = { req, ino, attr, toSet, fi in
+            pass(req, .setAttributes(AttributeChange(attr!.pointee, toSet: toSet), file: ino, handle: fi?.pointee.fh))
         }
-        all.readlink = { pass($0, .readLink($1)) }
-        all.mknod = { request, parent, name, mode, _ in
-            guard ![S_IFBLK, S_IFCHR].contains(mode & S_IFMT) else {
-                return _ = FuseRequest(pointer: request).send(.status(EPERM))
-            }
-            create(request, location(parent, name), mode: mode)
+        operations.readlink = { req, ino in pass(req, .readLink(ino)) }
+        operations.statfs = { req, _ in pass(req, .usage) }
+    }
+
+    private static func addNameOperations(to operations: inout fuse_lowlevel_ops) {
+        operations.mknod = { req, parent, name, mode, _ in
+            let isDevice = mode & S_IFMT == S_IFBLK || mode & S_IFMT == S_IFCHR
+            guard !isDevice else { return answer(req, status: EPERM) }
+            create(req, location(parent, name), mode: mode)
         }
-        all.mkdir = { create($0, location($1, $2), mode: S_IFDIR | $3 & 0o7777) }
-        all.symlink = { create($0, location($2, $3), mode: S_IFLNK | 0o777, content: Blob(bytes($1))) }
-        all.link = { pass($0, .link($1, as: location($2, $3))) }
-        all.unlink = { pass($0, .remove(location($1, $2), isDirectory: false)) }
-        all.rmdir = { pass($0, .remove(location($1, $2), isDirectory: true)) }
-        all.rename = { request, parent, name, newParent, newName, flags in
-            // The flags of `renameat2`.
-            let rules: [UInt32: MoveRule] = [0: .replace, 1: .refuse, 2: .exchange]
-            guard let rule = rules[flags] else { return _ = FuseRequest(pointer: request).send(.status(EINVAL)) }
-            pass(request, .move(location(parent, name), to: location(newParent, newName), rule))
+        operations.mkdir = { req, parent, name, mode in
+            create(req, location(parent, name), mode: S_IFDIR | (mode & 0o7777))
         }
-        all.readdir = { request, file, size, offset, _ in
-            pass(request, .list(file, after: UInt64(clamping: offset), bytesMax: size))
+        operations.symlink = { req, link, parent, name in
+            create(req, location(parent, name), mode: S_IFLNK | 0o777, content: Blob(bytes(link)))
         }
-        all.statfs = { request, _ in pass(request, .usage) }
-        all.open = {
-            pass($0, .open($1, user: FuseRequest(pointer: $0).user, truncates: $2!.pointee.flags & O_TRUNC != 0))
+        operations.link = { req, ino, newParent, newName in pass(req, .link(ino, as: location(newParent, newName))) }
+        operations.unlink = { req, parent, name in pass(req, .remove(location(parent, name), isDirectory: false)) }
+        operations.rmdir = { req, parent, name in pass(req, .remove(location(parent, name), isDirectory: true)) }
+        operations.rename = { req, parent, name, newParent, newName, flags in
+            guard let rule = FuseSession.moveRules[flags] else { return answer(req, status: EINVAL) }
+            pass(req, .move(location(parent, name), to: location(newParent, newName), rule))
         }
-        all.create = { request, parent, name, mode, file in
-            let flags = file!.pointee.flags
-            let new = FuseRequest(pointer: request).newFile(mode)
-            pass(
-                request,
-                .createAndOpen(
-                    location(parent, name), new, isExclusive: flags & O_EXCL != 0, truncates: flags & O_TRUNC != 0))
+        operations.readdir = { req, ino, size, off, _ in
+            pass(req, .list(ino, after: UInt64(clamping: off), bytesMax: size))
         }
-        all.read = { pass($0, .read($1, handle: $4!.pointee.fh, offset: $3, count: $2)) }
-        all.write = { request, file, bytes, count, offset, open in
-            let content = Blob(copying: UnsafeRawBufferPointer(start: bytes, count: count))
-            let appends = open!.pointee.flags & O_APPEND != 0
-            pass(request, .write(content, file: file, handle: open!.pointee.fh, offset: appends ? nil : offset))
+    }
+
+    private static func addFileOperations(to operations: inout fuse_lowlevel_ops) {
+        operations.open = { req, ino, fi in
+            let flags = fi!.pointee.flags
+            pass(req, .open(ino, user: FuseRequest(pointer: req).user, truncates: flags & O_TRUNC != 0))
         }
-        all.flush = { pass($0, .flush($1, handle: $2!.pointee.fh, owner: $2!.pointee.lock_owner)) }
-        all.release = { pass($0, .release($1, handle: $2!.pointee.fh)) }
-        all.getlk = { request, _, open, record in pass(request, .testLock(FileLock(record!.pointee, open!.pointee))) }
-        all.setlk = { pass($0, .lock(FileLock($3!.pointee, $2!.pointee), file: $1, waits: $4 != 0)) }
-        all.flock = { pass($0, .lock(FileLock(wholeFile: $3, $2!.pointee), file: $1, waits: $3 & LOCK_NB == 0)) }
-        return all
+        operations.create = { req, parent, name, mode, fi in
+            let new = FuseRequest(pointer: req).newFile(mode)
+            let isExclusive = fi!.pointee.flags & O_EXCL != 0
+            let truncates = fi!.pointee.flags & O_TRUNC != 0
+            pass(req, .createAndOpen(location(parent, name), new, isExclusive: isExclusive, truncates: truncates))
+        }
+        operations.read = { req, ino, size, off, fi in
+            pass(req, .read(ino, handle: fi!.pointee.fh, offset: off, count: size))
+        }
+        operations.write = { req, ino, buf, size, off, fi in
+            let content = Blob(copying: UnsafeRawBufferPointer(start: buf, count: size))
+            // Only the tree knows the end of the file, because another mount may have appended.
+            let appends = fi!.pointee.flags & O_APPEND != 0
+            pass(req, .write(content, file: ino, handle: fi!.pointee.fh, offset: appends ? nil : off))
+        }
+        operations.flush = { req, ino, fi in
+            pass(req, .flush(ino, handle: fi!.pointee.fh, owner: fi!.pointee.lock_owner))
+        }
+        operations.release = { req, ino, fi in pass(req, .release(ino, handle: fi!.pointee.fh)) }
+    }
+
+    private static func addLockOperations(to operations: inout fuse_lowlevel_ops) {
+        operations.getlk = { req, _, fi, lock in pass(req, .testLock(FileLock(lock!.pointee, fi!.pointee))) }
+        operations.setlk = { req, ino, fi, lock, sleep in
+            pass(req, .lock(FileLock(lock!.pointee, fi!.pointee), file: ino, waits: sleep != 0))
+        }
+        operations.flock = { req, ino, fi, op in
+            pass(req, .lock(FileLock(wholeFile: op, fi!.pointee), file: ino, waits: op & LOCK_NB == 0))
+        }
     }
 
     fileprivate func take(_ operation: FuseOperation, _ request: FuseRequest) { receive(operation, request) }
 }
 
+// A callback of C cannot capture a value, so its helpers are global functions.
+
+/// Passes a request to the mount, which answers it.
 private func pass(_ pointer: fuse_req_t?, _ operation: FuseOperation) {
     let request = FuseRequest(pointer: pointer)
     request.session.take(operation, request)
 }
+
+/// Answers a request at once, with an error number or 0.
+private func answer(_ pointer: fuse_req_t?, status: Int32) { FuseRequest(pointer: pointer).send(.status(status)) }
 
 private func create(_ pointer: fuse_req_t?, _ location: Location, mode: mode_t, content: Blob = Blob()) {
     pass(pointer, .create(location, FuseRequest(pointer: pointer).newFile(mode), content: content))

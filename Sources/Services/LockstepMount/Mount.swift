@@ -14,9 +14,25 @@ package final class Mount: Sendable {
         let handle: UInt64
     }
 
+    /// The time between two searches for killed processes, which is the longest that such a process waits for its end.
+    private static let killCheckInterval = Duration.milliseconds(250)
+    /// The time for which an unmount waits for open requests. It is short, because a request that waits for a lock uses all of it.
+    private static let unmountTimeout = Duration.seconds(2)
+    /// The time between two queries that keep the past loaded. A member drops the past after a second without queries.
+    private static let pastQueryInterval = Duration.milliseconds(400)
+    /// The least time between two logged errors, because an outage fails every request.
+    private static let reportInterval = Duration.seconds(1)
+    /// The pause before a call that must not be lost is repeated.
+    private static let retryPause = Duration.milliseconds(250)
+    /// The pauses between two queries for a busy lock. They double, and the longest pause is the most that a free lock stays unused.
+    private static let lockPauses = Duration.milliseconds(1) ... .milliseconds(32)
+    /// The size of the shortest `fuse_dirent`: 24 bytes, and a name that is padded to eight.
+    private static let direntBytesMin = 32
+
     private let client: Client
     private let tree: TreeConnection
     private let requests = OpenRequests()
+    /// True if the mount shows the files as they were at an earlier time.
     private let isPast: Bool
     private let logger: Logger
     /// The handles of this mount count up from a random number, so that they differ from those of other mounts.
@@ -24,6 +40,7 @@ package final class Mount: Sendable {
     private let handleCount = Atomic<UInt64>(0)
     /// The lockers of each file. Closing a descriptor costs an update only for them.
     private let lockers = Mutex<[UInt64: Set<Locker>]>([:])
+    /// The time at which the last error was logged.
     private let lastReport = Mutex<ContinuousClock.Instant?>(nil)
 
     /// Opens the files of a cluster, at present or as they were at a time.
@@ -52,7 +69,7 @@ package final class Mount: Sendable {
         let reader = isPast ? Task { try await keepPastLoaded() } : nil
         let watchdog = Task {
             while true {
-                try await Task.sleep(for: .milliseconds(250))
+                try await Task.sleep(for: Self.killCheckInterval)
                 requests.releaseKilledProcesses()
             }
         }
@@ -65,8 +82,7 @@ package final class Mount: Sendable {
 
     /// Waits for the answers to the requests that have begun. Otherwise a write could take effect although its caller gets an error.
     private func finishRequests() async {
-        // The time is short, because a request that waits for a lock uses all of it.
-        let deadline = ContinuousClock.now + .seconds(2)
+        let deadline = ContinuousClock.now + Self.unmountTimeout
         while !requests.isEmpty, ContinuousClock.now < deadline, !Task.isCancelled {
             // A sleep fails only if the task is cancelled, which ends the loop.
             try? await Task.sleep(for: .milliseconds(5))
@@ -97,10 +113,10 @@ package final class Mount: Sendable {
         }
     }
 
-    /// A member drops the state of the past after a second without queries, and would have to load it again.
+    /// Queries the past until the task is cancelled, so that the member does not drop that state and have to load it again.
     private func keepPastLoaded() async throws {
         while true {
-            try await Task.sleep(for: .milliseconds(400))
+            try await Task.sleep(for: Self.pastQueryInterval)
             // After a failure, the next read only has to load the state again.
             _ = try? await tree.call { try await $0.usage() }
         }
@@ -116,9 +132,12 @@ package final class Mount: Sendable {
             answer = .status(error.code.errorNumber)
         } catch {
             report(error)
-            answer = .status((error as? LockstepError)?.code == .overloaded ? ENOSPC : EIO)
+            let isOutOfMemory = (error as? LockstepError)?.code == .overloaded
+            answer = .status(isOutOfMemory ? ENOSPC : EIO)
         }
-        guard !requests.send(answer, to: request) else { return }
+        let hasArrived = requests.send(answer, to: request)
+        guard !hasArrived else { return }
+        // The kernel has not got the handle, so it will never release that handle.
         switch answer {
         case .opened(let handle), .created(_, let handle): await close(handle)
         default: break
@@ -129,17 +148,22 @@ package final class Mount: Sendable {
         -> FuseAnswer
     {
         switch operation {
-        case .lookUp(let location): return try await tree.attributes(at: location).map { .entry($0) } ?? .status(ENOENT)
+        case .lookUp(let location):
+            guard let attributes = try await tree.attributes(at: location) else { return .status(ENOENT) }
+            return .entry(attributes)
         case .attributes(let file):
-            return try await tree.attributes(at: Location(file)).map { .attributes($0) } ?? .status(ESTALE)
+            guard let attributes = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
+            return .attributes(attributes)
         case .mayExecute(let file):
-            guard let file = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
-            return .status(file.kind == .directory || file.permissions & 0o111 != 0 ? 0 : EACCES)
+            guard let attributes = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
+            // Root may enter every directory, and may execute a file that anybody may execute.
+            let isExecutable = attributes.permissions & (S_IXUSR | S_IXGRP | S_IXOTH) != 0
+            return .status(attributes.kind == .directory || isExecutable ? 0 : EACCES)
         case .setAttributes(let change, let file, let handle):
-            return .attributes(
-                try await tree.call {
-                    try await $0.setAttributes(change, at: Location(file), follows: false, handle: handle)
-                })
+            let attributes = try await tree.call {
+                try await $0.setAttributes(change, at: Location(file), follows: false, handle: handle)
+            }
+            return .attributes(attributes)
         case .readLink(let file): return .target(try await tree.call { try await $0.target(ofLink: Location(file)) })
         case .create(let location, let new, let content):
             return .entry(try await tree.call { try await $0.create(location, new, content: content) })
@@ -150,33 +174,33 @@ package final class Mount: Sendable {
         case .move(let source, let destination, let rule):
             try await tree.call { try await $0.move(source, to: destination, rule) }
         case .list(let file, let position, let bytesMax):
-            // The shortest entry takes 32 bytes.
-            let entries = try await tree.call {
-                try await $0.list(Location(file), after: position, count: max(1, bytesMax / 32))
-            }
+            let count = max(1, bytesMax / Self.direntBytesMin)
+            let entries = try await tree.call { try await $0.list(Location(file), after: position, count: count) }
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
         case .open where isPast: return .opened(handle: 0)
         case .open(let file, let user, let truncates):
-            return .opened(
-                handle: try await open { try await $0.open(Location(file), as: $1, for: user, truncates: truncates) }
-                    .handle)
+            let (_, handle) = try await open { tree, handle in
+                try await tree.open(Location(file), as: handle, for: user, truncates: truncates)
+            }
+            return .opened(handle: handle)
         case .createAndOpen(let location, let new, let isExclusive, let truncates):
-            let (attributes, handle) = try await open {
-                try await $0.createAndOpen(location, new, as: $1, isExclusive: isExclusive, truncates: truncates)
+            let (attributes, handle) = try await open { tree, handle in
+                try await tree.createAndOpen(location, new, as: handle, isExclusive: isExclusive, truncates: truncates)
             }
             return .created(attributes, handle: handle)
         case .read(let file, let handle, let offset, let count):
-            return .bytes(
-                try await tree.call {
-                    try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
-                })
+            let bytes = try await tree.call {
+                try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
+            }
+            return .bytes(bytes)
         case .write(let bytes, let file, let handle, let offset):
             _ = try await tree.call { try await $0.write(bytes, to: Location(file), at: offset, handle: handle) }
             return .written(bytes.count)
         case .flush(let file, let handle, let owner):
+            // Closing any descriptor of a file releases all record locks that the process has on that file.
             guard forgetLockers(of: file, where: { $0.owner == owner }) else { break }
-            _ = try await persist { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
+            _ = try await callUntilAnswered { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
         case .release(let file, let handle):
             _ = forgetLockers(of: file) { $0.handle == handle }
             // The kernel holds back further releases while twelve are unanswered.
@@ -194,7 +218,7 @@ package final class Mount: Sendable {
     /// Logs why a call has failed, at most once a second.
     private func report(_ error: any Error) {
         let isDue = lastReport.withLock { last in
-            guard last.map({ $0 + .seconds(1) <= .now }) ?? true else { return false }
+            if let last, .now < last + Self.reportInterval { return false }
             last = .now
             return true
         }
@@ -203,11 +227,10 @@ package final class Mount: Sendable {
 
     // MARK: - Open files
 
+    /// Opens a file with a new handle. If the outcome is unknown, the handle is closed, because the file may be open.
     private nonisolated(nonsending) func open(
         _ body: nonisolated(nonsending) (FileTree.Handle, UInt64) async throws -> FileAttributes
-    ) async throws -> (
-        attributes: FileAttributes, handle: UInt64
-    ) {
+    ) async throws -> (attributes: FileAttributes, handle: UInt64) {
         let handle = firstHandle &+ handleCount.add(1, ordering: .relaxed).oldValue
         do {
             return (try await tree.call { try await body($0, handle) }, handle)
@@ -218,12 +241,12 @@ package final class Mount: Sendable {
     }
 
     private nonisolated(nonsending) func close(_ handle: UInt64) async {
-        // `persist` outlasts the failures of the cluster. Each write was answered by itself, so closing loses no data.
-        if !isPast { try? await persist { try await $0.close(handle) } }
+        // `callUntilAnswered` outlasts the failures of the cluster. Each write was answered by itself, so closing loses no data.
+        if !isPast { try? await callUntilAnswered { try await $0.close(handle) } }
     }
 
     /// Makes a call that can be repeated, however long the cluster is out of reach. Otherwise a lock could stay without a holder.
-    private nonisolated(nonsending) func persist<Value>(
+    private nonisolated(nonsending) func callUntilAnswered<Value>(
         while isWanted: () -> Bool = { true }, _ body: nonisolated(nonsending) (FileTree.Handle) async throws -> Value
     ) async throws -> Value {
         while true {
@@ -231,7 +254,7 @@ package final class Mount: Sendable {
                 return try await tree.call(body)
             } catch let error as LockstepError {
                 report(error)
-                try await Task.sleep(for: .milliseconds(250))
+                try await Task.sleep(for: Self.retryPause)
                 guard isWanted() else { throw error }
             }
         }
@@ -243,29 +266,33 @@ package final class Mount: Sendable {
     private nonisolated(nonsending) func take(_ lock: FileLock, on file: UInt64, waits: Bool, _ request: UInt64)
         async throws -> Int32
     {
-        var pause = Duration.milliseconds(1)
+        var pause = Self.lockPauses.lowerBound
+        func isAwaited() -> Bool { requests.isOpen(request) }
         while true {
-            if !lock.isWholeFile, lock.mode != .unlocked {
+            let takesRecordLock = !lock.isWholeFile && lock.mode != .unlocked
+            if takesRecordLock {
                 lockers.withLock { _ = $0[file, default: []].insert(Locker(owner: lock.owner, handle: lock.handle)) }
             }
-            if try await persist(while: { requests.isOpen(request) }, { try await $0.lock(lock) }) { return 0 }
+            let isGranted = try await callUntilAnswered(while: isAwaited) { try await $0.lock(lock) }
+            if isGranted { return 0 }
             guard waits else { return EAGAIN }
             // The waiter asks with queries, which write nothing to the log.
+            var conflict: FileLock?
             repeat {
                 try await Task.sleep(for: pause)
                 guard !requests.isInterrupted(request) else { return EINTR }
-                pause = min(pause * 2, .milliseconds(32))
-            } while try await persist(while: { requests.isOpen(request) }, { try await $0.conflict(with: lock) }) != nil
-            guard requests.isOpen(request) else { return EINTR }
+                pause = min(pause * 2, Self.lockPauses.upperBound)
+                conflict = try await callUntilAnswered(while: isAwaited) { try await $0.conflict(with: lock) }
+            } while conflict != nil
+            guard isAwaited() else { return EINTR }
         }
     }
 
-    /// Returns true if any locker was forgotten.
+    /// Forgets some lockers of a file. Returns true if there were any.
     private func forgetLockers(of file: UInt64, where isGone: (Locker) -> Bool) -> Bool {
         lockers.withLock { lockers in
-            guard let all = lockers[file], case let kept = all.filter({ !isGone($0) }), kept.count < all.count else {
-                return false
-            }
+            guard let all = lockers[file], all.contains(where: isGone) else { return false }
+            let kept = all.filter { !isGone($0) }
             lockers[file] = kept.isEmpty ? nil : kept
             return true
         }
@@ -274,7 +301,8 @@ package final class Mount: Sendable {
     /// Removes the process ID from the lock of another mount, where it would name the wrong process.
     private func hidingOtherHosts(_ lock: FileLock) -> FileLock {
         var lock = lock
-        if lock.handle &- firstHandle >= handleCount.load(ordering: .relaxed) { lock.process = 0 }
+        let isOfThisMount = lock.handle &- firstHandle < handleCount.load(ordering: .relaxed)
+        if !isOfThisMount { lock.process = 0 }
         return lock
     }
 }

@@ -9,14 +9,18 @@ final class TreeConnection: Sendable {
         var tree: FileTree.Handle
         /// The number of sessions that have ended.
         var generation = 0
+        /// The task that opens the next session; nil unless a session has just ended.
         var renewal: Task<FileTree.Handle, any Error>?
     }
+
+    /// The pause before a query is repeated whose member has died. It only keeps the loop from spinning.
+    private static let retryPause = Duration.milliseconds(1)
 
     private let client: Client
     private let open: @Sendable () async throws -> FileTree.Handle
     private let logger: Logger
     private let state: Mutex<State>
-    /// Nil for the past, which the kernel caches.
+    /// The cache is nil in a mount of the past, whose attributes the kernel caches.
     private let cache: Mutex<AttributeCache?>
 
     init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
@@ -25,7 +29,8 @@ final class TreeConnection: Sendable {
         cache = Mutex(time == nil ? AttributeCache(at: .now) : nil)
         open = {
             let files = try await client.files(name)
-            return (time.map(files.at) ?? files).tree
+            guard let time else { return files.tree }
+            return files.at(time: time).tree
         }
         state = Mutex(State(tree: try await open()))
     }
@@ -45,7 +50,7 @@ final class TreeConnection: Sendable {
                 try await renew(after: generation)
             } catch let error as LockstepError where error.code == .noAnswer && .now < deadline {
                 // The member of a query has died.
-                try await Task.sleep(for: .milliseconds(1))
+                try await Task.sleep(for: Self.retryPause)
             }
         }
     }
@@ -73,7 +78,7 @@ final class TreeConnection: Sendable {
     private func renew(after generation: Int) async throws {
         let renewal = state.withLock { state -> Task<FileTree.Handle, any Error>? in
             guard state.generation == generation else { return nil }
-            state.renewal = state.renewal ?? Task { [open] in try await open() }
+            if state.renewal == nil { state.renewal = Task { [open] in try await open() } }
             return state.renewal
         }
         guard let result = await renewal?.result else { return }

@@ -19,7 +19,11 @@ func hostFiles(on cluster: TestCluster, durability: Durability = .inMemory) asyn
 }
 
 func withFiles(_ body: (Files) async throws -> Void) async throws {
-    try await withTestCluster(of: 2) { try await body(try await hostFiles(on: $0)[0]) }
+    try await withTestCluster(of: 2) { cluster in
+        let files = try await hostFiles(on: cluster)[0]
+        try await body(files)
+        #expect(try await files.tree.checkInvariants() == [])
+    }
 }
 
 /// Returns the code of the error that a call throws; nil if it throws none.
@@ -89,6 +93,7 @@ struct FilesTests {
                 let start = pickOffset()
                 let isSame = try await files.read("a", from: start) == Array(model.dropFirst(start))
                 try #require(isSame, "step \(step)")
+                #expect(try await files.tree.checkInvariants() == [], "step \(step)")
             }
             try await files.remove("a")
             #expect(try await files.usage().usedBytes == FileUsage.bytesPerName)
@@ -195,6 +200,7 @@ struct FilesTests {
             #expect(try await first.lock(FileLock(handle: 1, owner: 1, .exclusive)))
             #expect(try await !second.lock(FileLock(handle: 2, owner: 2, .shared)))
             await clients[0].close()
+            #expect(try await files.tree.checkInvariants() == [])
             #expect(try await second.lock(FileLock(handle: 2, owner: 2, .shared)))
             #expect(try await second.read(file, from: 0, count: 9, handle: 2) == [1])
             #expect(try await failure { try await second.read(file, from: 0, count: 9, handle: 1) } == .stale)

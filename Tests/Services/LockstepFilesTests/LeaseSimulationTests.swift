@@ -7,19 +7,25 @@ import Testing
 /// Two mounts look at the size of one file, which two writers raise. Messages are late, and the group's clock jumps.
 private final class LeaseSimulation {
     /// A rule that is taken out.
-    enum Flaw: CaseIterable { case shortWait, termFromGrant, endsAnyLease, oneEpoch, storesAnyAnswer }
+    enum InjectedBug: CaseIterable { case shortWait, termFromGrant, endsAnyLease, oneEpoch, storesAnyAnswer }
 
-    private(set) var (size, hits, staleHits) = (0, 0, 0)
-    private let flaw: Flaw?
+    /// The true size of the file.
+    private(set) var size = 0
+    private(set) var hits = 0
+    /// The hits that have shown another size than the true size.
+    private(set) var staleHits = 0
+    private let injectedBug: InjectedBug?
     private let start = ContinuousClock.now
     private var random: SeededRandom
     private var events: [(time: Duration, run: () -> Void)] = []
-    private var (time, groupTime) = (Duration.zero, Timestamp(nanoseconds: 0))
-    private var (leases, lastLease) = (ReadLeases(), UInt64(0))
+    private var time = Duration.zero
+    private var groupTime = Timestamp(nanoseconds: 0)
+    private var leases = ReadLeases()
+    private var lastLease: UInt64 = 0
     private var caches: [AttributeCache]
 
-    init(seed: UInt64, flaw: Flaw? = nil) {
-        self.flaw = flaw
+    init(seed: UInt64, injectedBug: InjectedBug? = nil) {
+        self.injectedBug = injectedBug
         random = SeededRandom(seed: seed)
         caches = Array(repeating: AttributeCache(at: start), count: 2)
         for mount in caches.indices { read(mount) }
@@ -58,7 +64,7 @@ private final class LeaseSimulation {
                     changed: groupTime)
                 send { [self] in
                     var epoch = epoch
-                    if flaw == .storesAnyAnswer,
+                    if injectedBug == .storesAnyAnswer,
                         case .miss(let present, false) = caches[mount].lookUp(Location(3), at: clock)
                     {
                         epoch = present
@@ -72,10 +78,11 @@ private final class LeaseSimulation {
     private func requestLease(_ mount: Int) {
         send { [self, requested = clock] in
             let lease = random.next()
-            let epoch = leases.grant(lease, at: groupTime).map { flaw == .oneEpoch ? 0 : $0 }
+            let epoch = leases.grant(lease, at: groupTime).map { injectedBug == .oneEpoch ? 0 : $0 }
             if epoch != nil { lastLease = lease }
             send { [self] in
-                caches[mount].noteLease(of: epoch, requestedAt: flaw == .termFromGrant ? clock : requested, at: clock)
+                caches[mount].noteLease(
+                    of: epoch, requestedAt: injectedBug == .termFromGrant ? clock : requested, at: clock)
             }
         }
     }
@@ -86,10 +93,11 @@ private final class LeaseSimulation {
             size += 1
             after(.milliseconds(draw(1000))) { self.write() }
         } catch {
-            after(flaw == .shortWait ? ReadLeases.term : ReadLeases.wait) { [self] in
+            after(injectedBug == .shortWait ? ReadLeases.term : ReadLeases.wait) { [self] in
                 send { [self] in
                     leases.end(
-                        through: flaw == .endsAnyLease ? lastLease : error.lease, attempt: attempt, at: groupTime)
+                        through: injectedBug == .endsAnyLease ? lastLease : error.lease, attempt: attempt, at: groupTime
+                    )
                     send { self.write(attempt: attempt + 1) }
                 }
             }
@@ -106,8 +114,8 @@ private struct LeaseSimulationTests {
         #expect(runs.map(\.hits).reduce(0, +) > 1000)
     }
 
-    @Test("Without a rule, some seed shows old attributes", arguments: LeaseSimulation.Flaw.allCases)
-    func eachRuleIsNeeded(flaw: LeaseSimulation.Flaw) {
-        #expect((1...500).contains { LeaseSimulation(seed: $0, flaw: flaw).staleHits > 0 })
+    @Test("Without a rule, some seed shows old attributes", arguments: LeaseSimulation.InjectedBug.allCases)
+    func eachRuleIsNeeded(injectedBug: LeaseSimulation.InjectedBug) {
+        #expect((1...500).contains { LeaseSimulation(seed: $0, injectedBug: injectedBug).staleHits > 0 })
     }
 }

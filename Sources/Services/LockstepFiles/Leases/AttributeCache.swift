@@ -11,35 +11,59 @@ package struct AttributeCache: Sendable {
         case miss(epoch: UInt64?, wantsLease: Bool)
     }
 
+    private struct Lease {
+        /// The number that all leases between two changes of the tree share.
+        let epoch: UInt64
+        let end: Instant
+    }
+
+    /// The state of the mount's requests for a lease.
+    private enum LeaseRequest {
+        case allowed(from: Instant)
+        case unanswered
+    }
+
+    /// The most entries, which take about ten megabytes. A full cache is emptied.
     private static let entriesMax = 1 << 16
     /// The number of lookups in quick succession that make a lease worth its update.
     private static let burstMin = 32
+    /// The longest pause within a burst. With longer pauses, a lease would answer only one or two lookups.
+    private static let burstPauseMax = ReadLeases.term / 2
 
+    /// The answers of the tree in the epoch of ``lease``. Nil stands for a free name.
     private var entries: [Location: FileAttributes?] = [:]
-    private var lease: (epoch: UInt64, end: Instant)?
-    private var burst: (count: Int, last: Instant)
-    /// The earliest time of the next request for a lease; nil while a request is unanswered.
-    private var nextRequest: Instant?
+    /// The last lease, which may be over; nil if the last request was refused.
+    private var lease: Lease?
+    private var request: LeaseRequest
+    /// The number of lookups in the present burst.
+    private var burstLength = 0
+    private var lastLookup: Instant
 
     package init(at now: Instant) {
-        burst = (0, now)
-        nextRequest = now
+        request = .allowed(from: now)
+        lastLookup = now
     }
 
+    /// Returns the cached answer for a location, or tells the mount to ask the tree.
     package mutating func lookUp(_ location: Location, at now: Instant) -> Lookup {
-        burst = (now - burst.last < ReadLeases.term / 2 ? burst.count + 1 : 1, now)
+        burstLength = now - lastLookup < Self.burstPauseMax ? burstLength + 1 : 1
+        lastLookup = now
         if let lease, now < lease.end {
-            return entries[location].map(Lookup.hit) ?? .miss(epoch: lease.epoch, wantsLease: false)
+            guard let attributes = entries[location] else { return .miss(epoch: lease.epoch, wantsLease: false) }
+            return .hit(attributes)
         }
-        let wantsLease = burst.count >= Self.burstMin && nextRequest.map { $0 <= now } == true
-        if wantsLease { nextRequest = nil }
-        return .miss(epoch: lease?.epoch, wantsLease: wantsLease)
+        guard burstLength >= Self.burstMin, case .allowed(let earliest) = request, earliest <= now else {
+            return .miss(epoch: lease?.epoch, wantsLease: false)
+        }
+        request = .unanswered
+        return .miss(epoch: lease?.epoch, wantsLease: true)
     }
 
     /// Keeps the answer to a miss, if the query has begun and ended within one epoch.
     package mutating func store(_ attributes: FileAttributes?, of location: Location, epoch: UInt64?, at now: Instant) {
+        guard let lease, lease.epoch == epoch, now < lease.end else { return }
         // A timer removes files without a name, also under a lease.
-        guard let lease, lease.epoch == epoch, now < lease.end, attributes?.linkCount != 0 else { return }
+        guard attributes?.linkCount != 0 else { return }
         if entries.count >= Self.entriesMax { entries.removeAll(keepingCapacity: true) }
         entries[location] = .some(attributes)
         if let attributes { entries[Location(attributes.id)] = attributes }
@@ -48,9 +72,9 @@ package struct AttributeCache: Sendable {
     /// Records the answer to a request for a lease: its epoch, or nil if it was refused or has failed.
     package mutating func noteLease(of epoch: UInt64?, requestedAt start: Instant, at now: Instant) {
         if epoch != lease?.epoch { entries = [:] }
-        lease = epoch.map { ($0, start + ReadLeases.term) }
+        lease = epoch.map { Lease(epoch: $0, end: start + ReadLeases.term) }
         // With a slow disk, a lease delays queries for longer than it serves them.
         let isUseful = epoch != nil && now - start < ReadLeases.term / 2
-        nextRequest = isUseful ? now : now + ReadLeases.quiet / 2
+        request = .allowed(from: isUseful ? now : now + ReadLeases.quiet / 2)
     }
 }

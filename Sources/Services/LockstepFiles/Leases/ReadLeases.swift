@@ -12,16 +12,20 @@ struct ReadLeases: Codable, Sendable {
     static let wait = term * 1.2
     /// The time without changes after which leases are granted.
     static let quiet = Duration.seconds(1)
+    /// The number of a writer's last attempt to end the leases, counted from 0. That attempt keeps over four minutes free.
+    static let lastAttempt: UInt8 = 8
 
-    /// The numbers of the first and the last lease since the last change.
+    /// The number of the first lease since the last change, which is the epoch; nil if the tree has no lease.
     private var first: UInt64?
+    /// The number of the last lease; nil if the tree has no lease.
     private var last: UInt64?
+    /// The time before which no lease is granted, so that readers cannot starve a writer.
     private var refusesUntil = Timestamp(nanoseconds: 0)
 
     /// Grants a lease with a random number, unless the tree is being changed. Returns its epoch, which is equal only for equal trees.
     mutating func grant(_ lease: UInt64, at now: Timestamp) -> UInt64? {
         guard now >= refusesUntil else { return nil }
-        first = first ?? lease
+        if first == nil { first = lease }
         last = lease
         return first
     }
@@ -35,40 +39,10 @@ struct ReadLeases: Codable, Sendable {
     /// Ends all leases, if a lease that is over is still the last. Each attempt of a writer doubles the time that is kept free for its
     /// change, which may be large and slow to arrive.
     mutating func end(through lease: UInt64, attempt: UInt8, at now: Timestamp) {
-        refusesUntil = max(refusesUntil, now + Self.quiet * (1 << min(attempt, 8)))
+        refusesUntil = max(refusesUntil, now + Self.quiet * (1 << min(attempt, Self.lastAttempt)))
         if last == lease {
             first = nil
             last = nil
         }
-    }
-}
-
-/// The error of a change that has not run, because a mount may still answer from its cache.
-struct LeaseConflict: Error, Codable, CustomStringConvertible {
-    let lease: UInt64
-
-    var description: String {
-        "The change has not run, because mounts have kept taking read leases. Check the nodes' clocks, and try again."
-    }
-}
-
-extension FileTree.Handle {
-    /// Makes a call. If it is a change that read leases hold back, waits until they are over, and makes the call again.
-    package nonisolated(nonsending) func afterLeases<Value>(
-        _ body: nonisolated(nonsending) (Self) async throws -> Value
-    ) async throws -> Value {
-        for attempt: UInt8 in 0...8 {
-            do {
-                return try await body(self)
-            } catch let conflict as LeaseConflict {
-                try await Task.sleep(for: ReadLeases.wait)
-                do {
-                    try await endLeases(through: conflict.lease, attempt: attempt)
-                } catch let error as LockstepError where error.code == .outcomeUnknown {
-                    // The outcome of the change is known: it has not run. The next attempt shows whether the leases have ended.
-                }
-            }
-        }
-        return try await body(self)
     }
 }

@@ -6,7 +6,7 @@ import LockstepCollections
 typealias Blocks = ReplicatedSortedMap<NumberPair, [UInt8]>
 
 extension Blocks {
-    /// A small write hashes its whole block, and a large write pays for each block in the map.
+    /// The size of a block. A small write hashes its whole block, and a large write pays for each block in the map.
     static let blockBytes = 32 << 10
 
     private static func key(_ content: UInt64, at offset: Int) -> NumberPair {
@@ -15,13 +15,16 @@ extension Blocks {
 
     /// Splits the offsets of a file at the bounds of its blocks. Each piece has the offset of its block, and a range within the block.
     private static func pieces(of range: Range<Int>) -> some Sequence<(start: Int, range: Range<Int>)> {
-        stride(
-            from: range.lowerBound / blockBytes * blockBytes, to: range.isEmpty ? 0 : range.upperBound, by: blockBytes
-        ).lazy.map {
-            ($0, Swift.max(0, range.lowerBound - $0)..<Swift.min(blockBytes, range.upperBound - $0))
+        let firstBlock = range.lowerBound / blockBytes * blockBytes
+        let end = range.isEmpty ? firstBlock : range.upperBound
+        return stride(from: firstBlock, to: end, by: blockBytes).lazy.map { start in
+            let lowerBound = Swift.max(0, range.lowerBound - start)
+            let upperBound = Swift.min(blockBytes, range.upperBound - start)
+            return (start, lowerBound..<upperBound)
         }
     }
 
+    /// Returns some bytes of a content, with zeros where nothing is stored.
     func read(_ range: Range<Int>, of content: UInt64) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(range.count)
@@ -36,9 +39,12 @@ extension Blocks {
 
     /// Returns the number of bytes by which a write would make the stored content grow.
     func growth(byWriting range: Range<Int>, of content: UInt64) -> Int {
-        Self.pieces(of: range).reduce(0) {
-            $0 + Swift.max(0, $1.range.upperBound - (self[Self.key(content, at: $1.start)]?.count ?? 0))
+        var growth = 0
+        for (start, piece) in Self.pieces(of: range) {
+            let storedBytes = self[Self.key(content, at: start)]?.count ?? 0
+            growth += Swift.max(0, piece.upperBound - storedBytes)
         }
+        return growth
     }
 
     mutating func write(_ bytes: Blob, at offset: Int, of content: UInt64) {
@@ -61,13 +67,16 @@ extension Blocks {
     @discardableResult
     mutating func cut(_ content: UInt64, at offset: Int, blocksMax: Int = .max) -> Int {
         let first = Self.key(content, at: offset)
-        return self[first.onward].prefix(blocksMax).map(\.key).reduce(0) { removed, key in
+        var removedBytes = 0
+        for key in self[first.onward].prefix(blocksMax).map(\.key) {
             let block = removeValue(forKey: key) ?? []
             let kept = block.prefix(key == first ? offset % Self.blockBytes : 0)
             if !kept.isEmpty { self[key] = Array(kept) }
-            return removed + block.count - kept.count
+            removedBytes += block.count - kept.count
         }
+        return removedBytes
     }
 
+    /// Returns true if a content has any block.
     func has(_ content: UInt64) -> Bool { !self[NumberPair(content, 0).onward].isEmpty }
 }

@@ -15,8 +15,10 @@ package struct FileLock: Codable, Sendable, Equatable {
     /// True for a lock of `flock`. Such locks and record locks do not see each other.
     package let isWholeFile: Bool
     package let mode: Mode
-    /// The first and the last byte.
-    package var first: Int64, last: Int64
+    /// The offset of the first byte.
+    package var first: Int64
+    /// The offset of the last byte; `Int64.max` for a lock up to the end of the file, however far the file grows.
+    package var last: Int64
     /// The ID of the process, on the host of its mount.
     package var process: Int32
 
@@ -33,11 +35,21 @@ package struct FileLock: Codable, Sendable, Equatable {
         self.process = process
     }
 
-    fileprivate func hasOwner(of other: FileLock) -> Bool { owner == other.owner && isWholeFile == other.isWholeFile }
+    /// Returns true if two locks have the same owner, and are of the same kind.
+    func hasOwner(of other: FileLock) -> Bool { owner == other.owner && isWholeFile == other.isWholeFile }
 
+    func overlaps(_ other: FileLock) -> Bool { first <= other.last && other.first <= last }
+
+    /// Returns true if two locks overlap, or if one lock begins directly after the other.
+    fileprivate func touches(_ other: FileLock) -> Bool { first - 1 <= other.last && other.first - 1 <= last }
+
+    /// Returns true if this lock, which is held, stands in the way of a request.
     func conflicts(with request: FileLock) -> Bool {
-        isWholeFile == request.isWholeFile && owner != request.owner && first <= request.last && request.first <= last
-            && request.mode != .unlocked && (mode == .exclusive || request.mode == .exclusive)
+        guard request.mode != .unlocked, isWholeFile == request.isWholeFile, owner != request.owner else {
+            return false
+        }
+        let isEitherExclusive = mode == .exclusive || request.mode == .exclusive
+        return isEitherExclusive && overlaps(request)
     }
 }
 
@@ -47,18 +59,24 @@ extension [FileLock] {
         var result = Self()
         var granted = request
         for held in self {
-            if !held.hasOwner(of: request) || held.last < request.first - 1 || request.last < held.first - 1 {
+            guard held.hasOwner(of: request), held.touches(request) else {
                 result.append(held)
-            } else if held.mode == request.mode {
-                (granted.first, granted.last) = (
-                    Swift.min(granted.first, held.first), Swift.max(granted.last, held.last)
-                )
-            } else {
+                continue
+            }
+            guard held.mode != request.mode else {
+                granted.first = Swift.min(granted.first, held.first)
+                granted.last = Swift.max(granted.last, held.last)
+                continue
+            }
+            if held.first < request.first {
                 var before = held
-                var after = held
                 before.last = request.first - 1
-                after.first = request.last &+ 1
-                result += (held.first < request.first ? [before] : []) + (request.last < held.last ? [after] : [])
+                result.append(before)
+            }
+            if request.last < held.last {
+                var after = held
+                after.first = request.last + 1
+                result.append(after)
             }
         }
         return request.mode == .unlocked ? result : result + [granted]
@@ -66,5 +84,7 @@ extension [FileLock] {
 
     /// Returns the locks after a request that has a conflict. A failed conversion of `flock` gives up the old lock, as on Linux, so that
     /// two holders that both convert do not wait for each other.
-    func refusing(_ request: FileLock) -> Self { filter { !(request.isWholeFile && $0.hasOwner(of: request)) } }
+    func refusing(_ request: FileLock) -> Self {
+        request.isWholeFile ? filter { !$0.hasOwner(of: request) } : self
+    }
 }

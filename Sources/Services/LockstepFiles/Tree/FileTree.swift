@@ -6,106 +6,95 @@ import LockstepCollections
 /// Every replica runs the same updates, so a method must not trap on any input. A method changes no file before its last check.
 @Replicated
 package distributed actor FileTree: ClientAware, GaugeReporting {
+    /// The greatest size of a file, and the greatest capacity. The sum of a size and the bytes of a write cannot overflow.
     package static let sizeMax = 1 << 62
-    private static let (resultBytesMax, openFilesMax, locksMax) = (256 << 20, 250_000, 1000)
-    /// The most blocks or orphans that one update removes. A timer removes the rest.
-    private static let removalsMax = 128
-    /// The time for which a file outlives its last name, because a mount may have looked it up and be about to open it.
-    private static let orphanNanoseconds: UInt64 = 2_000_000_000
+    /// The user that may do everything.
+    private static let rootUser: UInt32 = 0
 
+    /// The files, directories and symbolic links, by their inode numbers.
     private var inodes: ReplicatedMap<UInt64, Inode> = [Location.root: FileTree.emptyRoot]
+    /// The entries of all directories.
     private var links = ReplicatedMap<Name, Link>()
-    /// The names by their directories and positions.
+    /// The names of ``links`` by their directories and positions, in the order in which they are listed.
     private var listings = ReplicatedSortedMap<NumberPair, [UInt8]>()
     private var blocks = Blocks()
     /// The open files by their handles, which the clients choose at random.
     private var openFiles = ReplicatedMap<UInt64, OpenFile>()
+    /// The locks of each file that has any, by its inode number.
     private var locks = ReplicatedMap<UInt64, [FileLock]>()
-    /// The charge of each file that has no name and is not open, by the time since which that is so and by its number.
+    /// The charge of each orphan, which is a file that has no name and is not open. The key is the time at which the file has become
+    /// an orphan, and its inode number.
     private var orphans = ReplicatedSortedMap<NumberPair, Int>()
     private var capacity = Files.defaultCapacity
     /// The charges of all files that are not orphans.
     private var usedBytes = FileUsage.bytesPerName
+    /// The charges of all orphans.
     private var orphanBytes = 0
+    /// True if a timer for ``sweep()`` is set.
     private var isSweepDue = false
+    /// The last number that was given to a file or to a content.
     private var lastNumber = Location.root
-    /// Positions count down. So a listing never meets a name that was added after it began, and it ends.
+    /// The position of the newest name. Positions count down, so a listing never meets a name that was added after it began, and it ends.
     private var lastPosition: UInt64 = 1 << 62
     /// Each method that changes a name or an attribute must first be admitted by the leases.
     private var leases = ReadLeases()
 
     private static var emptyRoot: Inode {
         let never = Timestamp(nanoseconds: 0)
+        // As in /tmp, every user may create files, and may remove only their own.
         let attributes = FileAttributes(
             id: Location.root, mode: FileAttributes.Kind.directory.rawValue | 0o1777, user: 0, group: 0, linkCount: 2,
-            accessed: never,
-            modified: never, changed: never)
+            accessed: never, modified: never, changed: never)
         return Inode(attributes: attributes, content: 0, parent: Location.root)
     }
 
     // MARK: - Paths
 
-    /// The end of a path. It has no name if the path is empty or ends in a dot, and no file if the name is free.
-    private struct Found {
-        let name: Name?
-        let inode: Inode?
-        let path: [UInt8]
-
-        func existing() throws(FileError) -> Inode {
-            guard let inode else { throw FileError(.notFound, path) }
-            return inode
-        }
-
-        func freeName() throws(FileError) -> Name {
-            guard let name, inode == nil else { throw FileError(.exists, path) }
-            return name
-        }
-
-        func linked() throws(FileError) -> (name: Name, inode: Inode) {
-            guard let name else { throw FileError(.invalid, path) }
-            return (name, try existing())
-        }
-    }
-
-    /// Resolves a path. `follows` says whether a symbolic link at its end is followed.
-    private func find(_ location: Location, follows: Bool = false) throws(FileError) -> Found {
+    /// Resolves a path. `follows` says whether a symbolic link at the end of the path is followed.
+    private func find(_ location: Location, follows: Bool = false) throws(FileError) -> ResolvedPath {
         let path = location.path
         let slash = UInt8(ascii: "/")
-        guard path.count < 4096 else { throw FileError(.nameTooLong, path) }
+        guard path.count <= TreeLimits.pathBytesMax else { throw FileError(.nameTooLong, path) }
         guard !path.contains(0) else { throw FileError(.invalid, path) }
         guard let base = inodes[location.base] else { throw FileError(.stale, path) }
-        var found = Found(name: nil, inode: base, path: path)
+        var found = ResolvedPath(name: nil, inode: base, path: path)
+        // The components that are still to be resolved, with the next component at the end.
         var rest = Array(path.split(separator: slash).reversed())
-        var linksLeft = 40
-        while let step = rest.popLast() {
+        var linksLeft = TreeLimits.symbolicLinksMax
+        while let component = rest.popLast() {
             let directory = try found.existing()
             guard directory.isDirectory else { throw FileError(.notDirectory, path) }
             guard directory.attributes.linkCount > 0 else { throw FileError(.notFound, path) }
-            guard step.count < 256 else { throw FileError(.nameTooLong, path) }
-            if step.count <= 2, step.allSatisfy({ $0 == UInt8(ascii: ".") }) {
-                found = Found(name: nil, inode: step.count == 1 ? directory : inodes[directory.parent], path: path)
+            guard component.count <= TreeLimits.nameBytesMax else { throw FileError(.nameTooLong, path) }
+            if component.elementsEqual(".".utf8) {
+                found = ResolvedPath(name: nil, inode: directory, path: path)
                 continue
             }
-            let name = Name(directory: directory.id, bytes: Array(step))
-            found = Found(name: name, inode: links[name].flatMap { inodes[$0.file] }, path: path)
-            guard let link = found.inode, link.attributes.kind == .symbolicLink, follows || !rest.isEmpty else {
+            if component.elementsEqual("..".utf8) {
+                found = ResolvedPath(name: nil, inode: inodes[directory.parent], path: path)
                 continue
             }
+            let name = Name(directory: directory.id, bytes: Array(component))
+            found = ResolvedPath(name: name, inode: inode(named: name), path: path)
+
+            let followsLink = follows || !rest.isEmpty
+            guard followsLink, let link = found.inode, link.attributes.kind == .symbolicLink else { continue }
+            guard linksLeft > 0 else { throw FileError(.tooManyLinks, path) }
+            linksLeft -= 1
             let target = blocks.read(0..<link.attributes.size, of: link.content)
-            guard linksLeft > 0, target.first != slash else {
-                throw FileError(linksLeft > 0 ? .leavesTree : .tooManyLinks, path)
-            }
+            guard target.first != slash else { throw FileError(.leavesTree, path) }
             rest += target.split(separator: slash).reversed()
-            found = Found(name: nil, inode: directory, path: path)
-            linksLeft = linksLeft - 1
+            found = ResolvedPath(name: nil, inode: directory, path: path)
         }
         return found
     }
 
-    /// Returns a regular file. With a handle, the file must be open.
+    private func inode(named name: Name) -> Inode? { links[name].flatMap { inodes[$0.file] } }
+
+    /// Returns the regular file at a location. With a handle, the file must be open through that handle.
     private func file(at location: Location, handle: UInt64?) throws(FileError) -> Inode {
         let inode = try find(location, follows: true).existing()
-        guard handle.map({ openFiles[$0]?.file == inode.id }) ?? true else { throw FileError(.stale, location.path) }
+        if let handle, openFiles[handle]?.file != inode.id { throw FileError(.stale, location.path) }
         guard inode.attributes.kind == .file else {
             throw FileError(inode.isDirectory ? .isDirectory : .invalid, location.path)
         }
@@ -114,18 +103,19 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     // MARK: - Reading
 
-    /// Returns nil if the last name of the path is free.
+    /// Returns the attributes of a file; nil if the last name of the path is free.
     @Query package distributed func attributes(at location: Location, follows: Bool) throws -> FileAttributes? {
         try find(location, follows: follows).inode?.attributes
     }
 
+    /// Returns up to `count` bytes of a file from an offset on.
     @Query package distributed func read(_ location: Location, from offset: Int, count: Int, handle: UInt64?) throws
         -> [UInt8]
     {
         let inode = try file(at: location, handle: handle)
         guard offset >= 0, count >= 0 else { throw FileError(.invalid, location.path) }
         let count = max(0, min(count, inode.attributes.size - offset))
-        guard count <= Self.resultBytesMax else { throw FileError(.tooLarge, location.path) }
+        guard count <= TreeLimits.readBytesMax else { throw FileError(.tooLarge, location.path) }
         return blocks.read(offset..<offset + count, of: inode.content)
     }
 
@@ -135,25 +125,27 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         return blocks.read(0..<inode.attributes.size, of: inode.content)
     }
 
-    /// Returns the entries after a position. The positions 1 and 2 are those of "." and "..".
+    /// Returns the entries of a directory after a position: "." and "..", which come first, and up to `count` names.
     @Query package distributed func list(_ location: Location, after position: UInt64, count: Int) throws
         -> [DirectoryEntry]
     {
         let directory = try find(location, follows: true).existing()
         guard directory.isDirectory else { throw FileError(.notDirectory, location.path) }
-        let dots = [(1, directory.id), (2, directory.parent)].filter { $0.0 > position }.compactMap { place, id in
-            inodes[id].map {
-                DirectoryEntry(
-                    nameBytes: Array("..".utf8.prefix(Int(place))), attributes: $0.attributes, position: place)
-            }
+        var entries: [DirectoryEntry] = []
+        func add(_ name: [UInt8], _ inode: Inode?, at position: UInt64) {
+            guard let inode else { return }
+            entries.append(DirectoryEntry(nameBytes: name, attributes: inode.attributes, position: position))
         }
-        let later = listings[NumberPair(directory.id, min(position, .max - 1) + 1).onward]
-        return dots
-            + later.prefix(max(0, min(count, 4096))).compactMap { key, name in
-                links[Name(directory: directory.id, bytes: name)].flatMap { inodes[$0.file] }.map {
-                    DirectoryEntry(nameBytes: name, attributes: $0.attributes, position: key.second)
-                }
-            }
+        if position < DirectoryEntry.selfPosition { add(Array(".".utf8), directory, at: DirectoryEntry.selfPosition) }
+        if position < DirectoryEntry.parentPosition {
+            add(Array("..".utf8), inodes[directory.parent], at: DirectoryEntry.parentPosition)
+        }
+        let nextPosition = min(position, .max - 1) + 1
+        let limit = max(0, min(count, TreeLimits.listedEntriesMax))
+        for (key, name) in listings[NumberPair(directory.id, nextPosition).onward].prefix(limit) {
+            add(name, inode(named: Name(directory: directory.id, bytes: name)), at: key.second)
+        }
+        return entries
     }
 
     @Query package distributed func usage() -> FileUsage {
@@ -163,6 +155,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Returns the epoch of a new read lease; nil if the tree is being changed.
     package distributed func grantLease(_ lease: UInt64) -> UInt64? { leases.grant(lease, at: context.now) }
 
+    /// Ends the read leases, if the lease for which a writer has waited is still the last lease.
     package distributed func endLeases(through lease: UInt64, attempt: UInt8) {
         leases.end(through: lease, attempt: attempt, at: context.now)
     }
@@ -174,9 +167,9 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         try leases.admitChange(at: context.now)
         let name = try find(location).freeName()
         let isValid =
-            switch FileAttributes.Kind(rawValue: new.mode & ~0o7777) {
+            switch FileAttributes.Kind(rawValue: new.mode & ~ModeBits.permissions) {
             case .file: true
-            case .symbolicLink: (1..<4096).contains(content.count) && ![UInt8](content).contains(0)
+            case .symbolicLink: (1...TreeLimits.pathBytesMax).contains(content.count) && ![UInt8](content).contains(0)
             case .directory, .pipe, .socket: content.isEmpty
             case nil: false
             }
@@ -189,20 +182,23 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     package distributed func replace(_ location: Location, _ new: NewFile, content: Blob) throws -> FileAttributes {
         try leases.admitChange(at: context.now)
         let found = try find(location, follows: true)
-        guard new.mode & ~0o7777 == FileAttributes.Kind.file.rawValue else { throw FileError(.invalid, location.path) }
+        guard new.mode & ~ModeBits.permissions == FileAttributes.Kind.file.rawValue else {
+            throw FileError(.invalid, location.path)
+        }
         guard found.inode != nil else {
             try reserve(FileUsage.bytesPerName + content.count, for: location)
             return make(new, at: try found.freeName(), content: content)
         }
         let old = try file(at: location, handle: nil)
         let name = try found.linked().name
-        let freed = old.attributes.linkCount == 1 && old.openCount == 0 ? old.charge : 0
+        let becomesOrphan = old.attributes.linkCount == 1 && old.openCount == 0
+        let freed = becomesOrphan ? old.charge : 0
         try reserve(FileUsage.bytesPerName + content.count - freed, for: location)
-        return make(
-            NewFile(mode: old.attributes.mode, user: old.attributes.user, group: old.attributes.group), at: name,
-            content: content)
+        let successor = NewFile(mode: old.attributes.mode, user: old.attributes.user, group: old.attributes.group)
+        return make(successor, at: name, content: content)
     }
 
+    /// Gives a file a further name.
     package distributed func link(_ location: Location, as new: Location) throws -> FileAttributes {
         try leases.admitChange(at: context.now)
         let inode = try find(location).existing()
@@ -222,25 +218,27 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         point(name, to: nil)
     }
 
+    /// Renames a file or a directory, as `renameat2` does.
     package distributed func move(_ source: Location, to destination: Location, _ rule: MoveRule) throws {
         try leases.admitChange(at: context.now)
-        let (from, moved) = try find(source).linked()
+        let (oldName, moved) = try find(source).linked()
         let target = try find(destination)
-        guard let to = rule == .refuse ? try target.freeName() : target.name else {
-            throw FileError(.invalid, destination.path)
-        }
-        let other = rule == .exchange ? try target.existing() : nil
+        if rule == .refuse { _ = try target.freeName() }
+        guard let newName = target.name else { throw FileError(.invalid, destination.path) }
+        let exchanged = rule == .exchange ? try target.existing() : nil
+        // POSIX says that nothing happens if both names have the same file.
         guard moved.id != target.inode?.id else { return }
-        guard !contains(moved.id, to.directory), !(other.map { contains($0.id, from.directory) } ?? false) else {
-            throw FileError(.invalid, destination.path)
-        }
-        if let replaced = target.inode, other == nil {
+        // A directory that is moved into itself could no longer be reached from the root.
+        if isWithin(newName.directory, moved.id) { throw FileError(.invalid, destination.path) }
+        if let exchanged, isWithin(oldName.directory, exchanged.id) { throw FileError(.invalid, destination.path) }
+        if rule == .replace, let replaced = target.inode {
             try checkRemoval(of: replaced, isDirectory: moved.isDirectory, at: destination)
         }
-        point(to, to: moved.id)
-        point(from, to: other?.id)
+        point(newName, to: moved.id)
+        point(oldName, to: exchanged?.id)
     }
 
+    /// Throws unless a file has the expected type and, if it is a directory, is empty.
     private func checkRemoval(of inode: Inode, isDirectory: Bool, at location: Location) throws(FileError) {
         guard inode.isDirectory == isDirectory else {
             throw FileError(isDirectory ? .notDirectory : .isDirectory, location.path)
@@ -248,20 +246,25 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         guard !isDirectory || inode.attributes.size == 0 else { throw FileError(.notEmpty, location.path) }
     }
 
-    /// Returns true if a directory is another directory, or lies below it.
-    private func contains(_ ancestor: UInt64, _ directory: UInt64) -> Bool {
-        sequence(first: directory) { $0 == Location.root ? nil : self.inodes[$0]?.parent }.contains(ancestor)
+    /// Returns true if `directory` is `ancestor`, or lies below `ancestor`.
+    private func isWithin(_ directory: UInt64, _ ancestor: UInt64) -> Bool {
+        var current = directory
+        while current != ancestor {
+            guard current != Location.root, let parent = inodes[current]?.parent else { return false }
+            current = parent
+        }
+        return true
     }
 
+    /// Creates a file under a name. A file that has had that name loses it.
     private func make(_ new: NewFile, at name: Name, content: Blob) -> FileAttributes {
         var attributes = FileAttributes(
             id: nextNumber(), mode: new.mode, user: new.user, group: new.group, size: content.count,
-            storedBytes: content.count,
-            accessed: context.now, modified: context.now, changed: context.now)
+            storedBytes: content.count, accessed: context.now, modified: context.now, changed: context.now)
         // A directory with the set-group-ID bit passes on its group, and to directories also the bit.
-        if let parent = inodes[name.directory]?.attributes, parent.mode & 0o2000 != 0 {
-            attributes.mode = new.mode | (attributes.kind == .directory ? 0o2000 : 0)
+        if let parent = inodes[name.directory]?.attributes, parent.mode & ModeBits.setGroupID != 0 {
             attributes.group = parent.group
+            if attributes.kind == .directory { attributes.mode |= ModeBits.setGroupID }
         }
         blocks.write(content, at: 0, of: attributes.id)
         // The file counts as open until it has its name, so that it is no orphan in between.
@@ -273,25 +276,30 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Lets a name stand for another file or for none, and keeps the counts of links and entries right.
     private func point(_ name: Name, to file: UInt64?) {
         let old = links[name]
-        let now = context.now
         if old == nil { lastPosition -= 1 }
         let position = old?.position ?? lastPosition
         links[name] = file.map { Link(file: $0, position: position) }
         listings[NumberPair(name.directory, position)] = file == nil ? nil : name.bytes
-        for (id, step) in [(file, 1), (old?.file, -1)] {
-            guard let id, let inode = inodes[id] else { continue }
-            change(id) {
-                // A directory has its name and its own ".".
-                $0.attributes.linkCount += inode.isDirectory ? 2 * step : step
-                $0.parent = step > 0 ? name.directory : $0.parent
-                $0.attributes.changed = now
-            }
-            change(name.directory) {
-                $0.attributes.linkCount += inode.isDirectory ? step : 0
-                $0.attributes.size += step
-                $0.attributes.modified = now
-                $0.attributes.changed = now
-            }
+        if let file { countName(of: file, in: name.directory, times: 1) }
+        if let old { countName(of: old.file, in: name.directory, times: -1) }
+    }
+
+    /// Counts a name in with `times` 1, or out with `times` −1, in the attributes of its file and of its directory.
+    private func countName(of file: UInt64, in directory: UInt64, times: Int) {
+        guard let isDirectory = inodes[file]?.isDirectory else { return }
+        let now = context.now
+        change(file) { inode in
+            // The links to a directory are its name and its own ".".
+            inode.attributes.linkCount += isDirectory ? 2 * times : times
+            if times > 0 { inode.parent = directory }
+            inode.attributes.changed = now
+        }
+        change(directory) { parent in
+            // The ".." of a subdirectory is a link to the parent.
+            if isDirectory { parent.attributes.linkCount += times }
+            parent.attributes.size += times
+            parent.attributes.modified = now
+            parent.attributes.changed = now
         }
     }
 
@@ -303,15 +311,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     // MARK: - Contents and attributes
 
-    /// Writes at an offset, or without one at the end. Returns the offset.
+    /// Writes bytes at an offset, or for nil at the end of the file. Returns the offset of the first byte.
     package distributed func write(_ bytes: Blob, to location: Location, at offset: Int?, handle: UInt64?) throws -> Int
     {
         try leases.admitChange(at: context.now)
         var inode = try file(at: location, handle: handle)
         let offset = offset ?? inode.attributes.size
-        guard (0...Self.sizeMax - bytes.count).contains(offset) else {
-            throw FileError(offset < 0 ? .invalid : .tooLarge, location.path)
-        }
+        guard offset >= 0 else { throw FileError(.invalid, location.path) }
+        guard offset <= Self.sizeMax - bytes.count else { throw FileError(.tooLarge, location.path) }
         guard inode.orphanedAt == nil else { throw FileError(.stale, location.path) }
         guard !bytes.isEmpty else { return offset }
         let growth = blocks.growth(byWriting: offset..<offset + bytes.count, of: inode.content)
@@ -319,41 +326,42 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         blocks.write(bytes, at: offset, of: inode.content)
         inode.attributes.size = max(inode.attributes.size, offset + bytes.count)
         inode.attributes.storedBytes += growth
-        if let handle, openFiles[handle]?.user != 0 { inode.dropPrivileges() }
+        if let handle, openFiles[handle]?.user != Self.rootUser { inode.dropPrivileges() }
         inode.attributes.modified = context.now
         inode.attributes.changed = context.now
         save(inode)
         return offset
     }
 
+    /// Changes some attributes of a file, and returns all its attributes. Only a regular file can get a new size.
     package distributed func setAttributes(
         _ change: AttributeChange, at location: Location, follows: Bool, handle: UInt64?
     ) throws
         -> FileAttributes
     {
         try leases.admitChange(at: context.now)
-        var inode =
-            change.size == nil
-            ? try find(location, follows: follows).existing() : try file(at: location, handle: handle)
+        var inode: Inode
         if let size = change.size {
-            guard (0...Self.sizeMax).contains(size) else {
-                throw FileError(size < 0 ? .invalid : .tooLarge, location.path)
-            }
+            inode = try file(at: location, handle: handle)
+            guard size >= 0 else { throw FileError(.invalid, location.path) }
+            guard size <= Self.sizeMax else { throw FileError(.tooLarge, location.path) }
             resize(&inode, to: size)
+        } else {
+            inode = try find(location, follows: follows).existing()
         }
-        let now = context.now
-        let time = { (time: AttributeChange.Time) in if case .at(let given) = time { given } else { now } }
-        var attributes = inode.attributes
-        attributes.mode = attributes.kind.rawValue | (change.permissions ?? attributes.mode) & 0o7777
-        (attributes.user, attributes.group) = (change.user ?? attributes.user, change.group ?? attributes.group)
-        attributes.accessed = change.accessed.map(time) ?? attributes.accessed
-        attributes.modified = change.modified.map(time) ?? attributes.modified
-        attributes.changed = now
-        inode.attributes = attributes
+        if let permissions = change.permissions {
+            inode.attributes.mode = inode.attributes.kind.rawValue | (permissions & ModeBits.permissions)
+        }
+        if let user = change.user { inode.attributes.user = user }
+        if let group = change.group { inode.attributes.group = group }
+        if let accessed = change.accessed { inode.attributes.accessed = accessed.resolved(now: context.now) }
+        if let modified = change.modified { inode.attributes.modified = modified.resolved(now: context.now) }
+        inode.attributes.changed = context.now
         save(inode)
-        return attributes
+        return inode.attributes
     }
 
+    /// Cuts or extends the content of a file. The caller must save the inode.
     private func resize(_ inode: inout Inode, to size: Int) {
         if size == 0 {
             discard(inode.content)
@@ -390,21 +398,23 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         guard let present = found.inode, !isExclusive else {
             let name = try found.freeName()
             try reserve(FileUsage.bytesPerName, for: location)
-            let new = NewFile(
-                mode: FileAttributes.Kind.file.rawValue | new.mode & 0o7777, user: new.user, group: new.group)
-            let id = make(new, at: name, content: Blob()).id
-            return open(
-                try file(at: Location(id), handle: nil), as: handle, for: new.user, in: session, truncates: false)
+            let mode = FileAttributes.Kind.file.rawValue | (new.mode & ModeBits.permissions)
+            let id = make(NewFile(mode: mode, user: new.user, group: new.group), at: name, content: Blob()).id
+            let created = try file(at: Location(id), handle: nil)
+            return open(created, as: handle, for: new.user, in: session, truncates: false)
         }
         // The kernel checks no permissions of a file that it believes to have created. After this error it looks the name up again.
-        let isAllowed = new.user == 0 || new.user == present.attributes.user && present.attributes.mode & 0o600 == 0o600
+        let isOwner = new.user == present.attributes.user
+        let ownerMayReadAndWrite = present.attributes.mode & ModeBits.ownerReadWrite == ModeBits.ownerReadWrite
+        let isAllowed = new.user == Self.rootUser || (isOwner && ownerMayReadAndWrite)
         guard present.attributes.kind == .file, isAllowed else { throw FileError(.stale, location.path) }
         return open(present, as: handle, for: new.user, in: session, truncates: truncates)
     }
 
+    /// Returns the session of the calling client. Throws if that client cannot open a file with a handle.
     private func session(opening handle: UInt64) throws(FileError) -> SessionKey {
         guard let session = context.client, openFiles[handle] == nil else { throw FileError(.invalid) }
-        guard openFiles.count < Self.openFilesMax else { throw FileError(.tooManyOpenFiles) }
+        guard openFiles.count < TreeLimits.openFilesMax else { throw FileError(.tooManyOpenFiles) }
         return session
     }
 
@@ -413,7 +423,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     {
         var inode = inode
         if truncates { resize(&inode, to: 0) }
-        if truncates, user != 0 { inode.dropPrivileges() }
+        if truncates, user != Self.rootUser { inode.dropPrivileges() }
         inode.openCount += 1
         openFiles[handle] = OpenFile(file: inode.id, user: user, session: session)
         save(inode)
@@ -439,7 +449,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             return false
         }
         let granted = held.granting(request)
-        guard granted.count <= Self.locksMax else { throw FileError(.tooManyLocks) }
+        guard granted.count <= TreeLimits.locksMax else { throw FileError(.tooManyLocks) }
         setLocks(granted, of: file)
         return true
     }
@@ -467,10 +477,12 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Checks that further bytes fit, and removes the oldest orphans if they take too much beyond the capacity.
     private func reserve(_ bytes: Int, for location: Location) throws(FileError) {
         guard bytes <= 0 || usedBytes + bytes <= capacity else { throw FileError(.full, location.path) }
-        let limit = capacity + max(capacity / 2, 64 << 20)
+        let orphanAllowance = max(capacity / 2, TreeLimits.orphanBytesMin)
+        let limit = capacity + orphanAllowance
         while usedBytes + orphanBytes + bytes > limit, let oldest = orphans.first { removeOrphan(oldest.key) }
     }
 
+    /// Changes an inode, and returns its new attributes; nil if the inode does not exist.
     @discardableResult
     private func change(_ id: UInt64, _ body: (inout Inode) -> Void) -> FileAttributes? {
         guard var inode = inodes[id] else { return nil }
@@ -490,23 +502,36 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             }
         }
         let isOrphan = inode.attributes.linkCount == 0 && inode.openCount == 0
-        inode.orphanedAt = isOrphan ? inode.orphanedAt ?? UInt64(clamping: context.now.nanoseconds) : nil
+        guard isOrphan else {
+            inode.orphanedAt = nil
+            inodes[inode.id] = inode
+            usedBytes += inode.charge
+            return
+        }
+        let time = inode.orphanedAt ?? UInt64(clamping: context.now.nanoseconds)
+        inode.orphanedAt = time
         inodes[inode.id] = inode
-        guard let time = inode.orphanedAt else { return usedBytes += inode.charge }
         orphans[NumberPair(time, inode.id)] = inode.charge
         orphanBytes += inode.charge
-        // If the group has no room for a timer, the orphan stays listed, and the next orphan tries again.
-        if !isSweepDue { isSweepDue = (try? after(.seconds(1)).sweep()) != nil }
+        if !isSweepDue { scheduleSweep(after: TreeLimits.sweepInterval) }
     }
 
-    /// Removes some of the orphans whose time is over.
+    private func scheduleSweep(after delay: Duration) {
+        // If the group has no room for a timer, the orphans stay listed, and the next orphan tries again.
+        let timer = try? after(delay).sweep()
+        isSweepDue = timer != nil
+    }
+
+    /// Removes some of the orphans whose time is over, and sets a timer for the other orphans.
     distributed func sweep() {
         let now = UInt64(clamping: context.now.nanoseconds)
-        let due = orphans.prefix(Self.removalsMax).map(\.key).filter { $0.first + Self.orphanNanoseconds <= now }
+        let oldest = orphans.prefix(TreeLimits.removalsMax).map(\.key)
+        let due = oldest.filter { $0.first + TreeLimits.orphanNanoseconds <= now }
         for key in due { removeOrphan(key) }
-        // If the group has no room for a timer, the next orphan sets one.
-        isSweepDue =
-            !orphans.isEmpty && (try? after(due.count == Self.removalsMax ? .zero : .seconds(1)).sweep()) != nil
+        isSweepDue = false
+        guard !orphans.isEmpty else { return }
+        let mayHaveMoreDue = due.count == TreeLimits.removalsMax
+        scheduleSweep(after: mayHaveMoreDue ? .zero : TreeLimits.sweepInterval)
     }
 
     private func removeOrphan(_ key: NumberPair) {
@@ -516,7 +541,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     /// Removes a small content at once, and leaves a large one to a timer.
     private func discard(_ content: UInt64) {
-        blocks.cut(content, at: 0, blocksMax: 2)
+        blocks.cut(content, at: 0, blocksMax: TreeLimits.immediateRemovalsMax)
         guard blocks.has(content) else { return }
         do {
             try after(.zero).removeBlocks(of: content)
@@ -526,8 +551,9 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         }
     }
 
+    /// Removes some blocks of a content that no file has any more, and sets a timer for the rest.
     distributed func removeBlocks(of content: UInt64) {
-        blocks.cut(content, at: 0, blocksMax: Self.removalsMax)
+        blocks.cut(content, at: 0, blocksMax: TreeLimits.removalsMax)
         discard(content)
     }
 
@@ -540,19 +566,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             values: [inodes.count - orphans.count, usedBytes, capacity, openFiles.count, locks.count].map(Double.init))
         return [table]
     }
-}
 
-extension GaugeTable {
-    fileprivate static let files = GaugeTable(
-        "Files", labels: [],
-        columns: [
-            Column("lockstep_files", heading: "Files", help: "The files, directories and links."),
-            Column(
-                "lockstep_files_used_bytes", heading: "Size",
-                help: "The bytes that the files count against their capacity."),
-            Column(
-                "lockstep_files_capacity_bytes", heading: "Capacity", help: "The most bytes that the files may take."),
-            Column("lockstep_files_open", heading: "Open", help: "The files that mounts have open."),
-            Column("lockstep_files_locked", heading: "Locked", help: "The files that have a lock."),
-        ])
+    // MARK: - Invariants
+
+    /// Returns a sentence for each broken invariant. The query goes through the whole state, so only tests call it.
+    @Query distributed func checkInvariants() -> [String] {
+        FileTreeInvariants(
+            inodes: inodes, links: links, listings: listings, blocks: blocks, openFiles: openFiles, locks: locks,
+            orphans: orphans, usedBytes: usedBytes, orphanBytes: orphanBytes
+        ).violations()
+    }
 }

@@ -1,0 +1,29 @@
+import Lockstep
+import LockstepFiles
+
+/// A request of the kernel, copied out of the memory of libfuse. Files are named by their inode numbers.
+enum FuseOperation: Sendable {
+    case lookUp(Location)
+    case attributes(UInt64)
+    /// Root asks whether it may execute a file. The kernel answers this itself if it checks the permissions.
+    case mayExecute(UInt64)
+    case setAttributes(AttributeChange, file: UInt64, handle: UInt64?)
+    case readLink(UInt64)
+    case create(Location, NewFile, content: Blob)
+    case link(UInt64, as: Location)
+    case remove(Location, isDirectory: Bool)
+    case move(Location, to: Location, MoveRule)
+    case list(UInt64, after: UInt64, bytesMax: Int)
+    case usage
+    case open(UInt64, user: UInt32, truncates: Bool)
+    case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
+    case read(UInt64, handle: UInt64, offset: Int, count: Int)
+    /// Without an offset, the bytes are appended.
+    case write(Blob, file: UInt64, handle: UInt64, offset: Int?)
+    /// A process closes one of its descriptors.
+    case flush(UInt64, handle: UInt64, owner: UInt64)
+    /// The last descriptor of an open file is closed.
+    case release(UInt64, handle: UInt64)
+    case lock(FileLock, file: UInt64, waits: Bool)
+    case testLock(FileLock)
+}
