@@ -388,7 +388,10 @@ let package = Package(
             exclude: ["commands.txt"]),
         .tests(
             "Services/LockstepStreamsTests",
-            ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"]),
+            [
+                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepStreams",
+                "LockstepTesting",
+            ]),
         .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
         .tests(
             "Services/LockstepPipelinesTests",

@@ -78,7 +78,8 @@ package struct Graph: Sendable, Hashable, Codable {
                 !stages[..<index].contains { $0.name == stage.name },
                 "has two stages with the name \"\(stage.name)\". Give each stage a name of its own, and use it once.")
             try require(
-                Self.inputCounts.contains(stage.inputs.count) && stage.inputs.allSatisfy((0..<result(of: index)).contains),
+                Self.inputCounts.contains(stage.inputs.count)
+                    && stage.inputs.allSatisfy((0..<result(of: index)).contains),
                 "must give the stage \"\(stage.name)\" 1 to 16 inputs, which are its arguments or results of earlier stages."
             )
             try require(

@@ -8,7 +8,8 @@ package final class Launcher: Sendable {
 
     /// - Parameter id: A random number, which the launcher's workers have in their ``Launched``.
     package init(of graph: Graph, stages: [Int], id: UInt64, _ client: Client) throws {
-        connection = try DispatcherConnection(LauncherState(hello: .launcher(graph, stages: stages, id: id)), of: client)
+        connection = try DispatcherConnection(
+            LauncherState(hello: .launcher(graph, stages: stages, id: id)), of: client)
     }
 
     /// Waits for the next orders. Cancelling the task closes the launcher.

@@ -6,7 +6,8 @@ final class ResultServer: Sendable {
     private let address: ChannelAddress?
     private let thread: LinkThread
 
-    init(_ results: KeptResults, _ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws {
+    init(_ results: KeptResults, _ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws
+    {
         nonisolated(unsafe) let links = Links(try await Channels(credentials, at: port, onThisHost: onThisHost))
         self.results = results
         address = links.channels.address

@@ -110,7 +110,8 @@ final class Dispatcher {
             route.pools[stage].add(worker)
             peers[peer] = .worker(route, stage: stage, worker)
         case .launcher(let graph, let stages, let id):
-            let launcher = ConnectedLauncher(peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
+            let launcher = ConnectedLauncher(
+                peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
             for former in launchers where former.id == id { close(former.peer, at: time) }
             launchers.append(launcher)
             peers[peer] = .launcher(launcher)

@@ -33,7 +33,8 @@ final class DispatcherLoop {
         self.board = board
         self.reporter = reporter
         let descriptors = max(sysconf(Int32(_SC_OPEN_MAX)), 64)
-        dispatcher = Dispatcher(loadMax: Route.Load(bytes: Self.loadBytesMax, buffers: min(descriptors / 4, Self.loadBuffersMax)))
+        dispatcher = Dispatcher(
+            loadMax: Route.Load(bytes: Self.loadBytesMax, buffers: min(descriptors / 4, Self.loadBuffersMax)))
     }
 
     /// The member that is the dispatcher; nil if this member has no majority.

@@ -17,7 +17,9 @@ final class Outbox {
     func answer(_ number: UInt64, with value: Value, to peer: Peer) {
         answers[peer, default: ([], [])].numbers.append(number)
         answers[peer]?.values.append(value)
-        if answers[peer]?.numbers.count == Self.answersPerPacketMax, let (numbers, values) = answers.removeValue(forKey: peer) {
+        if answers[peer]?.numbers.count == Self.answersPerPacketMax,
+            let (numbers, values) = answers.removeValue(forKey: peer)
+        {
             send(.answers(numbers), values, to: peer)
         }
     }

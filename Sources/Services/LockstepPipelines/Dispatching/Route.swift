@@ -325,7 +325,9 @@ final class Route {
         let active = requests.values.flatMap(\.values)
         var violations = checkCounts(of: active)
         for (stage, pool) in pools.enumerated() {
-            violations += (pool.checkInvariants() + checkProgress(of: active, in: stage)).map { "Stage \(stage): \($0)" }
+            violations += (pool.checkInvariants() + checkProgress(of: active, in: stage)).map {
+                "Stage \(stage): \($0)"
+            }
         }
         return violations
     }
@@ -361,9 +363,13 @@ final class Route {
             }
         }
         if requestCount != active.count { violations.append("\(active.count) requests count as \(requestCount).") }
-        if arguments != actualArguments { violations.append("The arguments, \(actualArguments), count as \(arguments).") }
+        if arguments != actualArguments {
+            violations.append("The arguments, \(actualArguments), count as \(arguments).")
+        }
         if results != actualResults { violations.append("The results, \(actualResults), count as \(results).") }
-        if largeResults != actualLarge { violations.append("The large results, \(actualLarge), count as \(largeResults).") }
+        if largeResults != actualLarge {
+            violations.append("The large results, \(actualLarge), count as \(largeResults).")
+        }
         return violations
     }
 
@@ -378,7 +384,8 @@ final class Route {
         let ready = unfinished.filter { pool.inputs.allSatisfy($0.has) }
         let held = pool.heldRequests.filter { !$0.hasEnded }
         if held.map(ObjectIdentifier.init).sorted() != ready.map(ObjectIdentifier.init).sorted() {
-            violations.append("The requests \(ready.map(\.number)) are ready, but the pool holds \(held.map(\.number)).")
+            violations.append(
+                "The requests \(ready.map(\.number)) are ready, but the pool holds \(held.map(\.number)).")
         }
         return violations
     }

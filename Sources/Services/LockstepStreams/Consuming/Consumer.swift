@@ -27,7 +27,8 @@ struct Consumer {
             do {
                 if id.isEmpty { id = try await log.newMember(for: Self.clientID) }
                 let member = ConsumerGroup.Member(
-                    id: id, client: Self.clientID, host: "", kind: ConsumerProtocol.protocolType, strategies: strategies,
+                    id: id, client: Self.clientID, host: "", kind: ConsumerProtocol.protocolType,
+                    strategies: strategies,
                     sessionTimeout: Self.sessionTimeout, rebalanceTimeout: Self.rebalanceTimeout)
                 let joined = try await log.joinAndWait(group, as: member)
                 let membership = ConsumerGroup.Membership(group: group, member: id, generation: joined.generation)
@@ -51,7 +52,8 @@ struct Consumer {
     private func partitions(in assignment: [UInt8]) throws -> [Int] {
         guard !assignment.isEmpty else { return [] }
         do {
-            return try ConsumerProtocol.assignedPartitions(in: assignment).filter { $0.topic == stream }.flatMap(\.partitions)
+            return try ConsumerProtocol.assignedPartitions(in: assignment).filter { $0.topic == stream }.flatMap(
+                \.partitions)
         } catch {
             throw LockstepError(
                 .decodingFailed,
@@ -76,7 +78,9 @@ struct Consumer {
             }
         }
         var assignments: [String: [UInt8]] = [:]
-        for (member, share) in zip(group.members, shares) { assignments[member.id] = ConsumerProtocol.assignment(of: share) }
+        for (member, share) in zip(group.members, shares) {
+            assignments[member.id] = ConsumerProtocol.assignment(of: share)
+        }
         return assignments
     }
 }

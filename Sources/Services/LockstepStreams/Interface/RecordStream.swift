@@ -64,7 +64,9 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         let results = try await log.append(appends)
         let baseOffsets = Dictionary(
             uniqueKeysWithValues: try zip(appends, results).map { ($0.partition.index, try $1.checked().offset) })
-        return places.map { RecordID(partition: $0.partition, offset: baseOffsets[$0.partition, default: 0] + $0.offset) }
+        return places.map {
+            RecordID(partition: $0.partition, offset: baseOffsets[$0.partition, default: 0] + $0.offset)
+        }
     }
 
     private static var now: Int { Int(Date().timeIntervalSince1970 * 1000) }

@@ -80,7 +80,9 @@ public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
                 Fetch(PartitionName(records.name, $0.key), from: $0.value, bytesMax: Records.partitionBytesMax)
             }.shuffled()
             let log = records.log
-            let results = try await log.group.outlivingInterruptions { try await log.fetch(fetches, bytesMax: Records.fetchBytesMax) }
+            let results = try await log.group.outlivingInterruptions {
+                try await log.fetch(fetches, bytesMax: Records.fetchBytesMax)
+            }
             for (fetch, result) in zip(fetches, results) {
                 let partition = fetch.partition.index
                 guard result.stream == records.number else { throw StreamError.noSuchStream(records.name) }

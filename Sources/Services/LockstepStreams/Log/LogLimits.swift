@@ -20,7 +20,7 @@ enum LogLimits {
     static let groupNameBytesMax = 1000
     /// The most bytes of a position's note, which is the default of Kafka's `offset.metadata.max.bytes`.
     static let noteBytesMax = 4096
-    /// The most timers that Lockstep allows a group. The log only names this limit in an error.
+    /// About the most timers that Lockstep allows a group. The log only names this number in an error.
     static let timersMax = 1_000_000
 
     // MARK: - The work of one call, for which all other calls of the group wait

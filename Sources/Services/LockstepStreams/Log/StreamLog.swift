@@ -59,7 +59,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         guard (1...LogLimits.partitionsPerStreamMax).contains(partitionCount) else {
             throw StreamError.invalidPartitionCount(partitionCount)
         }
-        guard streams.count < LogLimits.streamsMax else { throw StreamError.limitReached("streams", limit: LogLimits.streamsMax) }
+        guard streams.count < LogLimits.streamsMax else {
+            throw StreamError.limitReached("streams", limit: LogLimits.streamsMax)
+        }
         guard partitions.count + partitionCount <= LogLimits.partitionsMax else {
             throw StreamError.limitReached("partitions", limit: LogLimits.partitionsMax)
         }
@@ -103,8 +105,10 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let end = PartitionID(stream: number &+ 1, index: 0)
         // Any client can call this method, with the number of a living stream or with a number that overflows.
         guard first < end, partitions[first] == nil else { return }
-        let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(LogLimits.removalsMax).map(\.key)
-        let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(LogLimits.removalsMax).map(\.key)
+        let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(LogLimits.removalsMax).map(
+            \.key)
+        let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(LogLimits.removalsMax).map(
+            \.key)
         for key in batchKeys { batches[key] = nil }
         for key in positionKeys {
             positions[key] = nil
@@ -348,7 +352,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         return zip(names, times).map { name, time in
             result(for: name) { id, partition, result in
                 guard time >= 0, partition.start < partition.end else { return }
-                guard let found = try firstRecord(of: id, from: partition.start, notBefore: time, budget: &budget) else {
+                guard let found = try firstRecord(of: id, from: partition.start, notBefore: time, budget: &budget)
+                else {
                     return
                 }
                 result.offset = found.offset
@@ -417,7 +422,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
         let hasBegunRebalance = group.phase == .joining && formerPhase != .joining
         let hasLostMember = group.members.count < formerMemberCount
-        if hasBegunRebalance || hasLostMember { publish(.rebalancing(group: name), to: Set(followers.flatMap(\.value))) }
+        if hasBegunRebalance || hasLostMember {
+            publish(.rebalancing(group: name), to: Set(followers.flatMap(\.value)))
+        }
         if group.phase == .empty {
             if let timer = group.alarm.timer { cancel(timer) }
             group.alarm = Alarm()

@@ -63,7 +63,9 @@ struct StreamLogInvariants {
         if !isCovered {
             violations.append("It keeps the offsets \(partition.start)..<\(partition.end), but has \(start)..<\(end).")
         }
-        if partition.byteCount != byteCount { violations.append("Its \(byteCount) bytes count as \(partition.byteCount).") }
+        if partition.byteCount != byteCount {
+            violations.append("Its \(byteCount) bytes count as \(partition.byteCount).")
+        }
         if partition.latestTime < latestTime { violations.append("Its latest time is before that of its last batch.") }
         return violations
     }
@@ -110,7 +112,8 @@ struct StreamLogInvariants {
         let partitionCounts = Dictionary(streams.map { ($0.value.number, $0.value.partitionCount) }) { $1 }
         for (key, actor) in actors {
             if actor.offsets.count != partitionCounts[key.stream] || actor.places.count != actor.offsets.count {
-                violations.append("The actor \"\(key.name)\" does not have one offset for each partition of its stream.")
+                violations.append(
+                    "The actor \"\(key.name)\" does not have one offset for each partition of its stream.")
             }
             if actor.inFlight > 0, !lastCalls.contains(where: { $0.value == key }) {
                 violations.append("The actor \"\(key.name)\" waits for a call that the log does not know.")

@@ -19,7 +19,8 @@ package struct ByteReader {
     }
 
     /// Passes over a field whose value does not matter. `field` is its name in the specification, for readers of the code.
-    package mutating func skip<Number: FixedWidthInteger>(_ type: Number.Type, _ field: StaticString) throws(Malformed) {
+    package mutating func skip<Number: FixedWidthInteger>(_ type: Number.Type, _ field: StaticString) throws(Malformed)
+    {
         _ = try take(MemoryLayout<Number>.size)
     }
 

@@ -222,7 +222,8 @@ package struct RecordBatch {
                     let headerValue = try fields.varintBytes().map(Array.init)
                     headers.append(RecordHeader(headerKey, value: headerValue))
                 }
-                records.append(RawRecord(offset: recordOffset, time: timestamp, key: key, value: value, headers: headers))
+                records.append(
+                    RawRecord(offset: recordOffset, time: timestamp, key: key, value: value, headers: headers))
                 return records.count < limit
             }
         } catch {
