@@ -14,15 +14,9 @@ let package = Package(
     name: "lockstep-benchmarks",
     dependencies: [
         // These benchmarks run over shared memory.
-        .package(name: "lockstep", path: ".."),
-        .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
+        .package(name: "lockstep", path: "..")
     ],
     targets: [
-        .executableTarget(
-            name: "Table",
-            dependencies: [.product(name: "ArgumentParser", package: "swift-argument-parser")],
-            swiftSettings: swiftSettings
-        ),
         .executableTarget(
             name: "Encoding",
             dependencies: [.product(name: "Lockstep", package: "lockstep")],

@@ -1,0 +1,1 @@
+"""One program for each comparison with a peer. `Benchmarks/run NAME` starts the module NAME."""
