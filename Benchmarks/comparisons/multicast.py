@@ -1,5 +1,8 @@
 """Measures the throughput and the latency of multicast beside MPI_Bcast, and writes the first table of README.md and its plots."""
 
+# The table is for readers, so it has a multiplication sign and dashes.
+# ruff: noqa: RUF001
+
 import argparse
 import dataclasses
 import itertools

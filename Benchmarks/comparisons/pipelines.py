@@ -14,6 +14,7 @@ from pathlib import Path
 
 import lockstep
 import numpy as np
+
 from harness.ports import free_ports
 from harness.processes import Process
 from harness.programs import ROOT

@@ -20,6 +20,7 @@ import lockstep.torch
 import redis.asyncio
 import torch
 import torch.distributed as dist
+
 from harness.ports import LOOPBACK
 from harness.processes import Processes, run
 from harness.programs import built

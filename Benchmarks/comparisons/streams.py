@@ -127,7 +127,9 @@ def main():
     # Only the Kafka port has clients, as JetStream has. Swift members save the way to a server and back.
     for rank in ["p50", "p99"]:
         report.at_most(1, f"{rank}, Kafka port / JetStream", f"Kafka port, {rank} ns", f"JetStream, {rank} ns")
-    report.at_least(5, "durable rate, Kafka port / JetStream", "Kafka port, durable records a second", "JetStream, durable records a second")
+    report.at_least(
+        5, "durable rate, Kafka port / JetStream", "Kafka port, durable records a second", "JetStream, durable records a second"
+    )
     if options.plot:
         write_plot(results, options.plot)
     report.finish(options.json)

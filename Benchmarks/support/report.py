@@ -44,7 +44,7 @@ class Goal:
 
     def __str__(self):
         ratio = "none" if self.ratio is None else f"{self.ratio:.3f}"
-        wanted = f"at {'least' if self.is_lower_bound else 'most'} {self.bound:.3g}"
+        wanted = f"at {'least' if self.is_lower_bound else 'most'} {round(self.bound, 3):g}"
         return f"{self.name:<68}{ratio:>12}   {wanted}{'' if self.is_met else ': missed'}"
 
 

@@ -1,4 +1,4 @@
-"""One node of three is slow. These tests check outcomes and counts; `Benchmarks/slow-member` measures the times."""
+"""One node of three is slow. These tests check outcomes and counts; `Benchmarks/run slow-member` measures the times."""
 
 import contextlib
 import os

@@ -138,7 +138,7 @@ struct BulkMember: AsyncParsableCommand {
         return ["time": UInt64(now() - start)]
     }
 
-    /// Fills an input, reduces it in place, and reads the result, as Benchmarks/mpi/allreduce.c does.
+    /// Fills an input, reduces it in place, and reads the result, as Benchmarks/clients/mpi_allreduce.c does.
     private func reduce(_ step: BulkStep, in team: Team) async throws -> SteppedMembers.Figures {
         var values = [Float](repeating: 0, count: step.size / 4)
         let members = try await team.barrier().count

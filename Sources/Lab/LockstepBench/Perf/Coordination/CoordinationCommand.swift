@@ -23,7 +23,7 @@ struct CoordinationCommand: ParsableCommand {
         abstract: "Measure locks, barriers and elections.",
         discussion: """
             Starts member processes on this host. With election, the leader is killed at the end. Each figure is the median \
-            of the trials. Benchmarks/coordination/run adds etcd and ZooKeeper.
+            of the trials. 'Benchmarks/run coordination' adds etcd and ZooKeeper.
             """
     )
 

@@ -12,7 +12,7 @@ struct DurableCommand: ParsableCommand {
             and one at a time, in turn with synced writes of three processes. Then a member is killed, misses updates and \
             comes back, and snapshots of a large state are taken under load.
 
-            Benchmarks/durable/run adds etcd and ZooKeeper.
+            'Benchmarks/run durable' adds etcd and ZooKeeper.
 
             The exit code is 0 if the member that came back has every answered update, even if goals are missed.
             """

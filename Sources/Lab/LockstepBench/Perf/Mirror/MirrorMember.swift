@@ -4,10 +4,10 @@ import Lockstep
 import LockstepConsole
 import LockstepSettings
 
-/// One member of the cluster that `Benchmarks/mirror/run` measures. The member takes its configuration from the settings.
+/// One member of the cluster that `Benchmarks/run mirror` measures. The member takes its configuration from the settings.
 struct MirrorMember: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "mirror-member", abstract: "Be a member of a measurement. Started by Benchmarks/mirror/run.",
+        commandName: "mirror-member", abstract: "Be a member of a measurement. Started by 'Benchmarks/run mirror'.",
         shouldDisplay: false)
 
     @Option(help: "The seconds for which this member makes calls at each rate; 0 for none.")

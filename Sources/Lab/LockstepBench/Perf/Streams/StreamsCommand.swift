@@ -12,7 +12,7 @@ struct StreamsCommand: ParsableCommand {
             Records have 100 bytes, and three replicas talk by TCP. The latency is that from a producer to a consumer in memory, \
             one record at a time. The rate is that of durable records, of which 256 are on their way, each in a call of its own.
 
-            Benchmarks/streams/run compares the Kafka port with NATS JetStream.
+            'Benchmarks/run streams' compares the Kafka port with NATS JetStream.
             """)
 
     @Option(help: "The seconds of each measurement.")
