@@ -32,11 +32,16 @@ package struct Archive: Sendable {
             segment.encode(items, at: size, into: buffer, blockBytes: store.disk.blockBytes)
             try file.write(buffer.bytes, at: size)
             for ((run, item), share) in zip(batch, Segment.shares(of: items, in: buffer.count)) {
-                let open = run < extents.count ? extents.popLast() : nil
-                extents.append(
-                    GroupHistory.Extent(
-                        segment: segment, bytes: (open?.bytes.lowerBound ?? size)..<size + buffer.count,
-                        end: item.record.end.index, isClosed: true, share: (open?.ownBytes ?? 0) + share))
+                var extent = GroupHistory.Extent(
+                    segment: segment, bytes: size..<size + buffer.count, end: item.record.end.index, isClosed: true,
+                    share: share)
+                let continuesRun = run < extents.count
+                if continuesRun {
+                    let earlier = extents.removeLast()
+                    extent.bytes = earlier.bytes.lowerBound..<extent.bytes.upperBound
+                    extent.share = earlier.ownBytes + share
+                }
+                extents.append(extent)
             }
             size += buffer.count
         }

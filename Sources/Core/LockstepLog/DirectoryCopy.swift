@@ -4,6 +4,8 @@ package struct DirectoryCopy {
     static let marker = "unfinished"
     /// The limit of snapshots that are opened ahead: half of the usual limit of a process.
     private static let openFilesMax = 512
+    /// The bytes that are copied and flushed at once. The commits of a node on the same disk would wait behind one long flush.
+    private static let stepBytes = 8 << 20
 
     private let disk: any Disk
     private let lock: any Sendable
@@ -34,30 +36,8 @@ package struct DirectoryCopy {
             change(group, &history)
             manifest.groups[group] = history
         }
-        let sizes = manifest.groups.values.flatMap { history in
-            history.snapshots.flatMap(\.layers).map { ($0.file, $0.bytes) }
-                + history.extents.map { ($0.segment.file, $0.segment.archiveBytes ?? $0.bytes.upperBound) }
-        }
-        // A running node frees its oldest files first. It deletes snapshots, which stay readable once they are open.
-        let files = Dictionary(sizes, uniquingKeysWith: max)
-        let snapshots = Set(manifest.groups.values.flatMap(\.snapshots).flatMap(\.layers).map(\.file)).sorted()
-        let segments = manifest.groups.values.flatMap(\.extents).map(\.segment).sorted { $0.number < $1.number }
-        var opened: [String: any DiskFile] = [:]
-        for name in snapshots.prefix(Self.openFilesMax) {
-            opened[name] = try store.disk.open(name, forWriting: false, isDirect: false)
-        }
-        var copied: Set<String> = []
-        for name in segments.map(\.file) + snapshots where copied.insert(name).inserted {
-            let source =
-                try opened.removeValue(forKey: name) ?? store.disk.open(name, forWriting: false, isDirect: false)
-            try copy(source, to: name, size: files[name] ?? 0)
-        }
-        for (group, history) in manifest.groups {
-            let source = store.reader(of: group)
-            guard let damage = try HistoryReader(history: history, disk: disk, pin: source.pin).findDamage().first
-            else { continue }
-            throw try source.findDamage().first ?? damage
-        }
+        try copyFiles(of: Array(manifest.groups.values), from: store.disk)
+        try verify(manifest, copiedFrom: store)
         var manifests = ManifestFiles(on: disk, coding)
         try manifests.write(manifest)
         try disk.remove(Self.marker)
@@ -65,14 +45,56 @@ package struct DirectoryCopy {
         withExtendedLifetime(lock) {}
     }
 
+    /// Copies the used parts of the files that some histories need.
+    ///
+    /// A running node frees its oldest files first, so the oldest segments are copied first. The node deletes snapshots,
+    /// which stay readable once they are open, so the snapshots are opened before anything is copied.
+    private func copyFiles(of histories: [GroupHistory], from source: any Disk) throws(LogError) {
+        let layers = histories.flatMap(\.snapshots).flatMap(\.layers)
+        let extents = histories.flatMap(\.extents)
+        var sizes: [String: Int] = [:]
+        for layer in layers {
+            sizes[layer.file] = layer.bytes
+        }
+        for extent in extents {
+            let usedBytes = extent.segment.archiveBytes ?? extent.bytes.upperBound
+            sizes[extent.segment.file] = max(usedBytes, sizes[extent.segment.file, default: 0])
+        }
+
+        let snapshotFiles = Set(layers.map(\.file)).sorted()
+        var opened: [String: any DiskFile] = [:]
+        for name in snapshotFiles.prefix(Self.openFilesMax) {
+            opened[name] = try source.open(name, forWriting: false, isDirect: false)
+        }
+
+        let segmentFiles = extents.map(\.segment).sorted { $0.number < $1.number }.map(\.file)
+        for name in segmentFiles + snapshotFiles {
+            // Groups share segments, and each file is copied only once.
+            guard let size = sizes.removeValue(forKey: name) else { continue }
+            if let file = opened.removeValue(forKey: name) {
+                try copy(file, to: name, size: size)
+            } else {
+                try copy(source.open(name, forWriting: false, isDirect: false), to: name, size: size)
+            }
+        }
+    }
+
+    /// Reads the whole copy, and throws its first damage. If the original is damaged too, the error names the original.
+    private func verify(_ manifest: Manifest, copiedFrom store: LogStore) throws {
+        for (group, history) in manifest.groups {
+            let original = store.reader(of: group)
+            let copy = HistoryReader(history: history, disk: disk, pin: original.pin)
+            guard let damage = try copy.findDamage().first else { continue }
+            throw try original.findDamage().first ?? damage
+        }
+    }
+
     private func copy(_ source: any DiskFile, to name: String, size: Int) throws(LogError) {
         let target = try disk.open(name, forWriting: true, isDirect: false)
         let buffer = BlockBuffer()
-        let step = 8 << 20
-        for offset in stride(from: 0, to: size, by: step) {
-            try source.read(offset..<min(offset + step, size), into: buffer)
+        for offset in stride(from: 0, to: size, by: Self.stepBytes) {
+            try source.read(offset..<min(offset + Self.stepBytes, size), into: buffer)
             try target.write(buffer.bytes, at: offset)
-            // The commits of a node on the same disk would wait behind one long flush.
             try target.sync()
         }
         withExtendedLifetime(buffer) {}

@@ -18,7 +18,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package struct Extent: Sendable, Hashable, Codable {
         package internal(set) var segment: Segment
         package internal(set) var bytes: Range<Int>
-        /// The index behind the last entry that counts.
+        /// The index after the last entry that counts.
         package internal(set) var end: UInt64
         /// True if void entries may follow, so that later ones need an extent of their own.
         var isClosed = false
@@ -52,16 +52,18 @@ package struct GroupHistory: Sendable, Hashable, Codable {
 
     /// Notes a record that a batch has made durable, and the record's share of the batch.
     mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>, share: Int) {
-        guard !record.isMark else { return mark = max(marked, min(record.end.index, end.index)) }
-        if record.end.term != end.term { outline.terms.append(.init(number: record.end.term, start: end.index)) }
-        outline.end = record.end
-        let open = extents.last.flatMap {
-            $0.segment.number == segment.number && !$0.isClosed ? extents.popLast() : nil
+        if record.isMark {
+            mark = max(marked, min(record.end.index, end.index))
+            return
         }
-        extents.append(
-            Extent(
-                segment: segment, bytes: (open?.bytes ?? bytes).lowerBound..<bytes.upperBound, end: end.index,
-                share: (open?.ownBytes ?? 0) + share))
+        outline.extend(to: record.end)
+        var extent = Extent(segment: segment, bytes: bytes, end: end.index, share: share)
+        if let last = extents.last, last.segment.number == segment.number, !last.isClosed {
+            extent.bytes = last.bytes.lowerBound..<bytes.upperBound
+            extent.share = last.ownBytes + share
+            extents.removeLast()
+        }
+        extents.append(extent)
     }
 
     /// Replaces an extent by its copy in an archive, unless the extent was removed meanwhile. It may have become shorter.
@@ -83,7 +85,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Keeps signed notes. This never moves the signed head back.
     package mutating func add(_ notes: HistorySigner.Notes?) {
         guard let head = notes?.head else { return }
-        if head.position.index >= signedHead?.position.index ?? 0 { signedHead = head }
+        let signedIndex = signedHead?.position.index ?? 0
+        if head.position.index >= signedIndex { signedHead = head }
         if let note = notes?.snapshot, let place = snapshots.lastIndex(where: { $0.position == head.position }) {
             snapshots[place].note = note
         }
@@ -103,7 +106,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         snapshots.removeAll { $0.position.index > position.index }
         outline.truncate(to: position)
         mark = mark.map { min($0, position.index) }
-        if signedHead?.position.index ?? 0 > position.index { signedHead = nil }
+        if let head = signedHead, head.position.index > position.index { signedHead = nil }
         guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
         extents.removeSubrange((last + 1)...)
         extents[last].end = position.index
@@ -126,36 +129,4 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         outline = other
         outline.truncate(to: position)
     }
-}
-
-/// The terms of a log and its end: enough to find the entries that two logs share.
-package struct LogOutline: Sendable, Hashable, Codable {
-    fileprivate struct Term: Sendable, Hashable, Codable {
-        let number: UInt64
-        let start: UInt64
-    }
-
-    /// The last 256 terms, so that an outline fits into a message.
-    fileprivate var terms: [Term] = [] { didSet { terms = terms.suffix(256) } }
-    package fileprivate(set) var end = LogPosition()
-
-    fileprivate mutating func truncate(to position: LogPosition) {
-        terms.removeAll { $0.start >= position.index }
-        end = position
-    }
-
-    /// Returns the number of entries that both logs begin with. A term has one order of entries.
-    package func commonPrefix(with other: LogOutline) -> UInt64 {
-        guard let shared = terms.last(where: other.terms.contains) else { return 0 }
-        return min(end(of: shared), other.end(of: shared))
-    }
-
-    /// Returns true if this log is known to lack one of the first `count` entries of another log. An outline that has dropped
-    /// its oldest terms cannot tell that of a log from before them.
-    package func lacksAny(ofFirst count: UInt64, of other: LogOutline) -> Bool {
-        if let oldest = terms.first, oldest.start > 0, other.end.term < oldest.number { return count > oldest.start }
-        return count > commonPrefix(with: other)
-    }
-
-    private func end(of term: Term) -> UInt64 { terms.first { $0.number > term.number }?.start ?? end.index }
 }

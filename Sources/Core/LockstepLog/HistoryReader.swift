@@ -1,5 +1,9 @@
 /// Reads a group's history as it was at one moment, on any thread. Its store reuses none of the files meanwhile.
 package struct HistoryReader: Sendable {
+    /// The bytes of a segment that are read at once. A small window stays in the processor's cache, and lets the first
+    /// records run while later records are read.
+    private static let windowBytes = 1 << 19
+
     package var history: GroupHistory
     let disk: any Disk
     let pin: LogStore.Pin
@@ -12,7 +16,7 @@ package struct HistoryReader: Sendable {
 
     /// Visits the records between two indices, in order.
     ///
-    /// - Throws: ``LogError`` behind the last record that can be read, or the error of `body`.
+    /// - Throws: ``LogError`` after the last record that can be read, or the error of `body`.
     package func forEachRecord(from first: UInt64, to last: UInt64 = .max, _ body: (LogRecord) throws -> Void) throws {
         let buffer = BlockBuffer()
         var next = first
@@ -23,8 +27,10 @@ package struct HistoryReader: Sendable {
             func visit(_ whole: LogRecord) throws {
                 guard !whole.isMark, next < min(whole.end.index, end) else { return }
                 let record = whole.clamped(from: next, to: end)
-                guard record.start.index == next, chain ?? record.start.chain == record.start.chain, record.isChained
-                else { throw LogError.damaged(path, "the chain of entries breaks at index \(next)") }
+                let continuesChain = chain == nil || chain == record.start.chain
+                guard record.start.index == next, continuesChain, record.isChained else {
+                    throw LogError.damaged(path, "the chain of entries breaks at index \(next)")
+                }
                 try body(record)
                 next = record.end.index
                 chain = record.end.chain
@@ -33,14 +39,14 @@ package struct HistoryReader: Sendable {
                 try records.forEach(visit)
                 if next >= end { continue }
             }
-            // A small window stays in the cache, and lets the first records run while later ones are read.
-            var window = extent.bytes.prefix(1 << 19)
+            var window = extent.bytes.prefix(Self.windowBytes)
             var scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
             while next < end {
                 guard let items = scanner.next(of: history.number) else {
                     guard window.upperBound < extent.bytes.upperBound else {
                         throw LogError.damaged(path, "the batch at byte \(scanner.offset) fails its checksum")
                     }
+                    // The window has cut a batch off. If that batch takes most of the window, the next window is larger.
                     let isTooSmall = scanner.offset - window.lowerBound < window.count / 2
                     window = extent.bytes[scanner.offset...].prefix(isTooSmall ? 2 * window.count : window.count)
                     scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
@@ -79,12 +85,17 @@ package struct HistoryReader: Sendable {
                 return false
             }
         }
+        // Snapshots share layers, and each layer is read only once.
         var verdicts: [Snapshot.Layer: Bool] = [:]
-        func isSound(_ layer: Snapshot.Layer) throws -> Bool {
-            verdicts[layer] = try verdicts[layer] ?? isIntact { try verify(layer) }
-            return verdicts[layer] == true
+        func isLayerIntact(_ layer: Snapshot.Layer) throws -> Bool {
+            if let verdict = verdicts[layer] { return verdict }
+            let verdict = try isIntact { try verify(layer) }
+            verdicts[layer] = verdict
+            return verdict
         }
-        while try history.snapshots.last?.layers.allSatisfy(isSound) == false { history.removeLastSnapshot() }
+        while let last = history.snapshots.last, try !last.layers.allSatisfy(isLayerIntact) {
+            history.removeLastSnapshot()
+        }
         var end = history.snapshots.last?.position ?? LogPosition()
         if !history.snapshots.isEmpty {
             _ = try isIntact {

@@ -1,51 +1,10 @@
 import CLockstep
 
-/// One update of a group, or the beginning of a view.
-package struct LogEntry {
-    package enum Kind: UInt8, Sendable {
-        case update
-        /// A view that the actor does not hear of. It has no version.
-        case view
-        /// A view that the actor hears of.
-        case notifiedView
-    }
-
-    static let headerSize = 16
-
-    package let kind: Kind
-    /// The sender's place among the replicas of the view.
-    package let sender: Int
-    /// The sender's clock, in nanoseconds since 1970.
-    package let time: Int64
-    /// Valid only inside the call that lends the entry.
-    package let payload: UnsafeRawBufferPointer
-
-    package init(_ kind: Kind, sender: Int, time: Int64, payload: UnsafeRawBufferPointer) {
-        self.kind = kind
-        self.sender = sender
-        self.time = time
-        self.payload = payload
-    }
-
-    /// The size of the entry in a record, in bytes.
-    package var size: Int { Self.headerSize + payload.count }
-
-    /// Reads the entry at an offset; nil at the end of the bytes.
-    package init?(in bytes: UnsafeRawBufferPointer, at offset: Int) {
-        let start = offset + Self.headerSize
-        guard start <= bytes.count else { return nil }
-        let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-        let end = start + Int(word & 0xFFFF_FFFF)
-        guard end <= bytes.count, let kind = Kind(rawValue: UInt8(truncatingIfNeeded: word >> 48)) else { return nil }
-        self.init(
-            kind, sender: Int(word >> 32 & 0xFFFF),
-            time: Int64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 8, as: Int64.self)),
-            payload: UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
-    }
-}
-
 /// Consecutive entries of one group and one term. Each replica chooses for itself where its records end.
 package struct LogRecord: Sendable {
+    /// The size from which a record takes no further entries, because a record is run and sent in one piece.
+    private static let fullBytes = 1 << 17
+
     package let start: LogPosition
     package private(set) var end: LogPosition
     package private(set) var bytes: [UInt8] = []
@@ -90,8 +49,8 @@ package struct LogRecord: Sendable {
 
     private mutating func append(raw: UnsafeRawBufferPointer) { raw.withMemoryRebound(to: UInt8.self) { bytes += $0 } }
 
-    /// True if the record is large enough: it is run and sent in one piece.
-    package var isFull: Bool { bytes.count >= 1 << 17 }
+    /// True if the record should get no further entries.
+    package var isFull: Bool { bytes.count >= Self.fullBytes }
 
     /// Appends the record that follows; false if this record is full, or `next` begins a term.
     package mutating func join(_ next: LogRecord) -> Bool {
@@ -101,7 +60,7 @@ package struct LogRecord: Sendable {
         return true
     }
 
-    /// Visits the entries, each with the position behind it.
+    /// Visits the entries, each with the position after it.
     package func forEach(_ body: (LogEntry, LogPosition) throws -> Void) rethrows {
         _ = try split { entry, position in
             try body(entry, position)
@@ -109,7 +68,7 @@ package struct LogRecord: Sendable {
         }
     }
 
-    /// Splits the record before the first entry that fails a test. The test is given the position behind the entry.
+    /// Splits the record before the first entry that fails a test. The test is given the position after the entry.
     package func split(while belongsToHead: (LogEntry, LogPosition) throws -> Bool) rethrows -> (
         head: LogRecord, tail: LogRecord
     ) {
@@ -122,7 +81,7 @@ package struct LogRecord: Sendable {
                 next.advance(over: entry, in: bytes, at: offset)
                 guard try belongsToHead(entry, next) else { return }
                 position = next
-                offset = offset + entry.size
+                offset += entry.size
             }
         }
         return (
@@ -143,7 +102,7 @@ extension LogPosition {
         index += 1
         chain = lockstep_crc32c(chain, bytes.baseAddress?.advanced(by: offset), entry.size)
         if entry.kind != .view {
-            version = version + 1
+            version += 1
             time = max(time, entry.time)
         }
     }

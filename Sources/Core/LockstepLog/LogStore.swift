@@ -14,10 +14,13 @@ package final class LogStore: Sendable {
     /// Only one thread at a time calls the methods that write.
     private nonisolated(unsafe) var writer: Writer?
 
-    private static let (segmentPrefix, snapshotPrefix) = ("segment-", "snapshot-")
+    private static let segmentPrefix = "segment-"
+    private static let snapshotPrefix = "snapshot-"
     static let archivePrefix = "archive-"
     /// The limit of segments that are kept for another use. A disk without room for as many more keeps one.
     private static let sparesMax = 16
+    /// The size of one write of the zeros that fill a new segment. A commit on the same disk waits for one such write at most.
+    private static let zeroFillBytes = 1 << 18
 
     private struct State {
         var manifest: Manifest
@@ -29,6 +32,7 @@ package final class LogStore: Sendable {
         var pins: [String: Int] = [:]
         /// The segment files that are free for another use.
         var spares: [String] = []
+        /// The highest number in the name of any file.
         var lastFile: Int
         /// The ``Manifest/lastGroupNumber`` of the manifest.
         var lastGroupNumber: UInt64
@@ -54,7 +58,7 @@ package final class LogStore: Sendable {
     private final class Writer {
         let lock: any Sendable
         var manifests: ManifestFiles
-        /// Nil until this process has begun a segment: nothing is written behind a batch that may be torn.
+        /// Nil until this process has begun a segment: nothing is written after a batch that may be torn.
         var tail: (any DiskFile)?
         let buffer = BlockBuffer()
         /// The files that the manifest named, and that were missing, when the directory was opened.
@@ -105,6 +109,7 @@ package final class LogStore: Sendable {
         writer = lock.map { Writer($0, manifests, missing: manifest.files.subtracting(files)) }
     }
 
+    /// Returns the manifest that was found, or the empty manifest of `access` if the directory is new.
     private static func choose(_ found: Manifest?, _ access: Access, _ files: [String], _ disk: any Disk)
         throws(LogError) -> Manifest
     {
@@ -123,10 +128,10 @@ package final class LogStore: Sendable {
 
     /// Returns the number in the name of a segment, an archive or a snapshot; nil for any other file.
     static func number(of file: String) -> Int? {
-        [segmentPrefix, archivePrefix, snapshotPrefix].first(where: file.hasPrefix).flatMap {
-            UInt32(file.dropFirst($0.count))
-        }.map(
-            Int.init)
+        guard let prefix = [segmentPrefix, archivePrefix, snapshotPrefix].first(where: file.hasPrefix),
+            let number = UInt32(file.dropFirst(prefix.count))
+        else { return nil }
+        return Int(number)
     }
 
     // MARK: - From any thread
@@ -165,8 +170,9 @@ package final class LogStore: Sendable {
     /// The bytes of the segments that belong to no group, and wait for another use.
     package var spareBytes: Int {
         state.withLock { state in
-            let isTailEmpty = state.manifest.tail.map { state.liveBytes[$0.segment] ?? 0 == 0 } ?? false
-            return (state.spares.count + (isTailEmpty ? 1 : 0)) * segmentBytes
+            var count = state.spares.count
+            if let tail = state.manifest.tail, state.liveBytes[tail.segment, default: 0] == 0 { count += 1 }
+            return count * segmentBytes
         }
     }
 
@@ -191,9 +197,13 @@ package final class LogStore: Sendable {
         try SnapshotWriter(pinNewFile(Self.snapshotPrefix), at: position, over: layers, on: disk)
     }
 
-    /// True if the next segment would have to be filled while commits wait.
+    /// True if the next segment would have to be filled while commits wait. A log that has used less than an eighth of its
+    /// segment may be idle, and needs no second segment yet.
     package var needsSpare: Bool {
-        state.withLock { $0.spares.isEmpty && $0.manifest.tail?.offset ?? 0 > segmentBytes / 8 }
+        state.withLock { state in
+            guard state.spares.isEmpty, let tail = state.manifest.tail else { return false }
+            return tail.offset > segmentBytes / 8
+        }
     }
 
     /// Fills a file for a later segment with zeros. Reserving its space would leave a second flush to each commit.
@@ -201,7 +211,7 @@ package final class LogStore: Sendable {
         let pin = pinNewFile(Self.segmentPrefix)
         let zeros = BlockBuffer()
         let file = try disk.open(pin.files[0], forWriting: true, isDirect: true)
-        zeros.append(zeros: min(segmentBytes, 1 << 18))
+        zeros.append(zeros: min(segmentBytes, Self.zeroFillBytes))
         for offset in stride(from: 0, to: segmentBytes, by: zeros.count) { try file.write(zeros.bytes, at: offset) }
         try file.sync()
         try disk.sync()
@@ -209,6 +219,7 @@ package final class LogStore: Sendable {
         withExtendedLifetime((pin, zeros)) {}
     }
 
+    /// Returns a pin on a file name that has never been used. The file is garbage unless a manifest names it in time.
     func pinNewFile(_ prefix: String) -> Pin {
         state.withLock { state in
             state.lastFile += 1
@@ -231,7 +242,10 @@ package final class LogStore: Sendable {
 
         deinit {
             store.state.withLock { state in
-                for file in files { state.pins[file] = state.pins[file].flatMap { $0 > 1 ? $0 - 1 : nil } }
+                for file in files {
+                    let remaining = state.pins[file, default: 0] - 1
+                    state.pins[file] = remaining > 0 ? remaining : nil
+                }
             }
         }
     }
@@ -299,7 +313,7 @@ package final class LogStore: Sendable {
     package func apply(_ changes: [Change]) throws(LogError) {
         let writer = openWriter
         let changed = changedHistories(after: changes)
-        if changed.isEmpty, writer.manifests.isWritten { return try collect() }
+        if changed.isEmpty, writer.manifests.isWritten { return try collectGarbage() }
         let amendment = makeAmendment(with: changed)
         let isPartial = amendment.groups.count < manifest.groups.count
         guard isPartial, writer.manifests.takesAmendment else { return try change { $0.amend(with: amendment) } }
@@ -307,7 +321,7 @@ package final class LogStore: Sendable {
         try writer.manifests.amend(with: amendment)
         writer.appendedGroups = []
         state.withLock { $0.amend(with: amendment) }
-        try collect()
+        try collectGarbage()
     }
 
     /// Returns the histories that some changes create or alter, by group.
@@ -350,7 +364,7 @@ package final class LogStore: Sendable {
         var manifest = manifest
         body(&manifest)
         try save(manifest)
-        try collect()
+        try collectGarbage()
     }
 
     /// Throws if another program has deleted or replaced the directory, or a file that the next start needs.
@@ -363,19 +377,22 @@ package final class LogStore: Sendable {
         // The list needs a descriptor, and a lack of those is no reason to end the node.
         guard let files = try? Set(disk.list()) else { return }
         let lost = manifest.files.union(spares).subtracting(files).subtracting(writer.missing)
-        let tail = writer.tail?.isInPlace == false ? manifest.tail?.segment.file : nil
-        let name = tail ?? lost.filter { $0 != manifest.damagedFile }.min()
-        if let name { throw .replaced("\(disk.path)/\(name)") }
+        if writer.tail?.isInPlace == false, let tail = manifest.tail {
+            throw .replaced("\(disk.path)/\(tail.segment.file)")
+        }
+        // The damaged file is kept only for an operator, who may remove it.
+        if let name = lost.filter({ $0 != manifest.damagedFile }).min() { throw .replaced("\(disk.path)/\(name)") }
     }
 
     /// Throws if another program has deleted or replaced the directory or a copy of the manifest.
     private func checkManifests() throws(LogError) {
         guard disk.isExposed else { return }
         let writer = openWriter
-        guard (writer.lock as? any DiskFile)?.isInPlace != false else { throw .replaced(disk.path) }
+        if let lock = writer.lock as? any DiskFile, !lock.isInPlace { throw .replaced(disk.path) }
         if let name = writer.manifests.findReplaced() { throw .replaced("\(disk.path)/\(name)") }
     }
 
+    /// Writes a whole manifest, and makes it the current manifest.
     private func save(_ manifest: Manifest) throws(LogError) {
         var manifest = manifest
         // The scan of a former process's segment is final: another one would find repaired damage again.
@@ -394,7 +411,8 @@ package final class LogStore: Sendable {
         }
     }
 
-    private func collect() throws(LogError) {
+    /// Deletes the files that neither the manifest nor a pin needs. Some segments are kept as spares instead.
+    private func collectGarbage() throws(LogError) {
         let mayHaveGarbage = state.withLock { state in
             let unpinned = state.looseFiles.subtracting(state.pins.keys)
             state.looseFiles.subtract(unpinned)
@@ -404,16 +422,27 @@ package final class LogStore: Sendable {
         // Listed first: a file is pinned before it is created.
         let files = try disk.list()
         let needed = state.withLock { $0.manifest.files.union($0.pins.keys).union($0.spares) }
-        let sparesMax = disk.freeBytes ?? .max < Self.sparesMax * segmentBytes ? 1 : Self.sparesMax
+        let sparesMax = isShortOfSpace ? 1 : Self.sparesMax
         for name in files where Self.number(of: name) != nil && !needed.contains(name) {
-            if name.hasPrefix(Self.segmentPrefix), state.withLock({ $0.spares.count }) < sparesMax,
-                try disk.open(name, forWriting: false, isDirect: true).size() == segmentBytes
-            {
+            let wantsSpare = state.withLock { $0.spares.count < sparesMax }
+            if wantsSpare, try isReusableSegment(name) {
                 state.withLock { $0.spares.append(name) }
             } else {
                 try disk.remove(name)
             }
         }
+    }
+
+    /// True if the disk is known to lack the room for a full set of spares.
+    private var isShortOfSpace: Bool {
+        guard let freeBytes = disk.freeBytes else { return false }
+        return freeBytes < Self.sparesMax * segmentBytes
+    }
+
+    /// Returns true for a segment of the usual size. A crash may have left a shorter file, and a large batch a longer file.
+    private func isReusableSegment(_ name: String) throws(LogError) -> Bool {
+        guard name.hasPrefix(Self.segmentPrefix) else { return false }
+        return try disk.open(name, forWriting: false, isDirect: true).size() == segmentBytes
     }
 
     /// Releases the directory for another writer.

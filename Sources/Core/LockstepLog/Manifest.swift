@@ -1,29 +1,4 @@
-/// The node to which a data directory belongs.
-package struct LogOwner: Sendable, Hashable, Codable {
-    package let cluster: String
-    package let node: String
-
-    package init(cluster: String, node: String) {
-        self.cluster = cluster
-        self.node = node
-    }
-}
-
-/// A history of a group that was deleted. A later group of the same name has another origin.
-package struct DeletedHistory: Sendable, Hashable, Codable {
-    /// The number of deletions that a cluster and a data directory remember.
-    package static let countMax = 1000
-
-    package let group: String
-    package let origin: UInt64
-
-    package init(group: String, origin: UInt64) {
-        self.group = group
-        self.origin = origin
-    }
-}
-
-/// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
+/// The table of contents of a data directory. Only the batches after ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
     package static let format: UInt64 = 5
@@ -34,7 +9,7 @@ package struct Manifest: Sendable, Codable {
     package var groups: [String: GroupHistory] = [:]
     /// The segment that is being written.
     package internal(set) var tail: Tail?
-    /// The last segment in which batches were given up behind damage. It is kept for an operator.
+    /// The last segment in which batches were given up after damage. It is kept for an operator.
     package internal(set) var damagedFile: String?
     /// The time at which a backup was made, in nanoseconds since 1970; nil in a data directory.
     package var backupTime: Int64?
@@ -48,12 +23,14 @@ package struct Manifest: Sendable, Codable {
     /// True if the mirror of this directory's cluster was promoted, so that the node must not start again.
     package var isSuperseded: Bool?
 
+    /// The end of the log.
     package struct Tail: Sendable, Codable {
         package let segment: Segment
         /// The least size of the file, in bytes.
         let size: Int
+        /// The offset in the file at which the next batch begins.
         package internal(set) var offset = 0
-        /// True if no batch behind the offset counts.
+        /// True if no batch after the offset counts.
         var isSealed = false
     }
 
@@ -88,7 +65,7 @@ package struct Manifest: Sendable, Codable {
         Dictionary(groups.values.lazy.flatMap(\.extents).map { ($0.segment, $0.ownBytes) }, uniquingKeysWith: +)
     }
 
-    /// Adds the batches that were written since this manifest. A torn last batch ends the log; any other flaw is damage.
+    /// Adds the batches that were written since this manifest. A torn last batch ends the log; any other defect is damage.
     mutating func readTail(on disk: any Disk) throws(LogError) {
         guard let tail, !tail.isSealed else { return }
         do {
@@ -104,26 +81,16 @@ package struct Manifest: Sendable, Codable {
     private mutating func readBatches(of tail: Tail, on disk: any Disk) throws(LogError) -> Bool {
         let names = Dictionary(groups.map { ($1.number, $0) }) { first, _ in first }
         var scanner = try Segment.Scanner(tail.segment, tail.offset..<Int.max, on: disk, into: BlockBuffer())
-        while case let start = scanner.offset, let items = scanner.next() {
-            for ((group, record), share) in zip(items, Segment.shares(of: items, in: scanner.offset - start)) {
-                guard let name = names[group], record.isMark || groups[name]?.end == record.start else { return false }
-                groups[name]?.append(record, in: tail.segment, at: start..<scanner.offset, share: share)
+        while let (items, bytes) = scanner.nextWithRange() {
+            for ((group, record), share) in zip(items, Segment.shares(of: items, in: bytes.count)) {
+                guard let name = names[group] else { return false }
+                let continuesHistory = record.isMark || groups[name]?.end == record.start
+                guard continuesHistory else { return false }
+                groups[name]?.append(record, in: tail.segment, at: bytes, share: share)
             }
             self.tail?.offset = scanner.offset
         }
         let size = try disk.open(tail.segment.file, forWriting: false, isDirect: true).size()
-        return !scanner.isVouchedFor && size >= tail.size
-    }
-}
-
-/// Turns a manifest into bytes and back. The encoding belongs to the module above this one.
-package struct ManifestCoding: Sendable {
-    let encode: @Sendable (Manifest) -> [UInt8]
-    let decode: @Sendable ([UInt8]) -> Manifest?
-
-    package init(encode: @escaping @Sendable (Manifest) -> [UInt8], decode: @escaping @Sendable ([UInt8]) -> Manifest?)
-    {
-        self.encode = encode
-        self.decode = decode
+        return !scanner.hasLaterBatch && size >= tail.size
     }
 }

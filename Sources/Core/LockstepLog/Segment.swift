@@ -10,20 +10,40 @@ package struct Segment: Sendable, Hashable, Codable {
     /// The size of the file if it is an archive, which is written once and never used again; otherwise nil.
     var archiveBytes: Int?
 
-    private static let headerSize = 48
-    private static let recordHeaderSize = 16 + 2 * LogPosition.size
+    /// The byte offsets of the words at the beginning of a batch.
+    private enum BatchHeader {
+        /// The checksum of the other words of the header.
+        static let checksum = 0
+        static let directory = 8
+        static let segmentNumber = 16
+        /// The offset of the batch in its file.
+        static let offset = 24
+        /// The size of the batch with its header, and without padding.
+        static let size = 32
+        static let recordsChecksum = 40
+        static let end = 48
+    }
+
+    /// The byte offsets of the fields before the entries of a record.
+    private enum RecordHeader {
+        static let group = 0
+        static let entriesSize = 8
+        static let startPosition = 16
+        static let endPosition = startPosition + LogPosition.size
+        static let end = endPosition + LogPosition.size
+    }
 
     /// A record with the number of its group.
     typealias Item = (group: UInt64, record: LogRecord)
 
     /// Returns the size of a batch, without padding.
     static func size(of items: [Item]) -> Int {
-        items.reduce(headerSize) { $0 + recordHeaderSize + $1.record.bytes.count }
+        items.reduce(BatchHeader.end) { $0 + RecordHeader.end + $1.record.bytes.count }
     }
 
     /// Divides the bytes of a batch, with its padding, among its records. A mark gets none.
     static func shares(of items: [Item], in bytes: Int) -> [Int] {
-        let sizes = items.map { $0.record.isMark ? 0 : recordHeaderSize + $0.record.bytes.count }
+        let sizes = items.map { $0.record.isMark ? 0 : RecordHeader.end + $0.record.bytes.count }
         let total = max(sizes.reduce(0, +), 1)
         return sizes.map { bytes * $0 / total }
     }
@@ -31,6 +51,7 @@ package struct Segment: Sendable, Hashable, Codable {
     /// Replaces the contents of a buffer with the batch for an offset.
     func encode(_ items: [Item], at offset: Int, into buffer: BlockBuffer, blockBytes: Int) {
         buffer.removeAll()
+        // The two checksums are filled in below.
         for word in [0, directory, number, UInt64(offset), UInt64(Self.size(of: items)), 0] {
             buffer.append(word: word)
         }
@@ -41,8 +62,8 @@ package struct Segment: Sendable, Hashable, Codable {
             record.end.append(to: buffer)
             buffer.append(record.bytes)
         }
-        buffer[word: 40] = buffer.checksum(of: Self.headerSize..<buffer.count)
-        buffer[word: 0] = buffer.checksum(of: 8..<Self.headerSize)
+        buffer[word: BatchHeader.recordsChecksum] = buffer.checksum(of: BatchHeader.end..<buffer.count)
+        buffer[word: BatchHeader.checksum] = buffer.checksum(of: BatchHeader.directory..<BatchHeader.end)
         buffer.append(zeros: buffer.count.roundedUp(to: blockBytes) - buffer.count)
     }
 
@@ -53,6 +74,7 @@ package struct Segment: Sendable, Hashable, Codable {
         private let blockBytes: Int
         /// The offset in the file at which the buffer begins.
         private let base: Int
+        /// The offset of the next batch in the buffer.
         private var cursor = 0
 
         init(_ segment: Segment, _ range: Range<Int>, on disk: any Disk, into buffer: BlockBuffer) throws(LogError) {
@@ -68,38 +90,59 @@ package struct Segment: Sendable, Hashable, Codable {
 
         /// True if a later batch was begun. One batch is written at a time, so the batch at ``offset`` was durable by
         /// then.
-        var isVouchedFor: Bool {
+        var hasLaterBatch: Bool {
             stride(from: cursor + blockBytes, to: buffer.count, by: blockBytes).contains(where: hasHeader)
         }
 
+        /// Returns true if an intact header is at an offset of the buffer, and was written for this place in this segment.
         private func hasHeader(at start: Int) -> Bool {
-            start + headerSize <= buffer.count && buffer[word: start + 8] == segment.directory
-                && buffer[word: start + 16] == segment.number && buffer[word: start + 24] == base + start
-                && buffer[word: start] == buffer.checksum(of: start + 8..<start + headerSize)
+            guard start + BatchHeader.end <= buffer.count,
+                buffer[word: start + BatchHeader.directory] == segment.directory,
+                buffer[word: start + BatchHeader.segmentNumber] == segment.number,
+                buffer[word: start + BatchHeader.offset] == base + start
+            else { return false }
+            let checksum = buffer.checksum(of: (start + BatchHeader.directory)..<(start + BatchHeader.end))
+            return buffer[word: start + BatchHeader.checksum] == checksum
         }
 
         /// Returns the records of the next batch, of one group or of all; nil if no valid batch is there.
         mutating func next(of group: UInt64? = nil) -> [Item]? {
-            guard hasHeader(at: cursor), case let size = Int(clamping: buffer[word: cursor + 32]),
-                (headerSize...buffer.count - cursor).contains(size),
-                buffer[word: cursor + 40] == buffer.checksum(of: cursor + headerSize..<cursor + size)
+            guard hasHeader(at: cursor) else { return nil }
+            let size = Int(clamping: buffer[word: cursor + BatchHeader.size])
+            guard size >= BatchHeader.end, size <= buffer.count - cursor else { return nil }
+            let records = (cursor + BatchHeader.end)..<(cursor + size)
+            guard buffer[word: cursor + BatchHeader.recordsChecksum] == buffer.checksum(of: records),
+                let items = items(in: records, of: group)
             else { return nil }
-            var items = [Item]()
-            var next = cursor + headerSize
-            while case let start = next + recordHeaderSize, start <= cursor + size {
-                guard case let count = Int(clamping: buffer[word: next + 8]), count <= cursor + size - start else {
-                    return nil
-                }
-                if group == nil || group == buffer[word: next] {
-                    let record = LogRecord(
-                        start: LogPosition(in: buffer, at: next + 16),
-                        end: LogPosition(in: buffer, at: start - LogPosition.size),
-                        bytes: Array(buffer[start..<start + count]))
-                    items.append((buffer[word: next], record))
-                }
-                next = start + count
-            }
             cursor += size.roundedUp(to: blockBytes)
+            return items
+        }
+
+        /// Returns the records of the next batch, and the bytes of the file that the batch takes with its padding.
+        mutating func nextWithRange() -> (items: [Item], bytes: Range<Int>)? {
+            let start = offset
+            guard let items = next() else { return nil }
+            return (items, start..<offset)
+        }
+
+        /// Decodes the records in a range of the buffer. Returns nil if a record reaches beyond that range.
+        private func items(in range: Range<Int>, of wantedGroup: UInt64?) -> [Item]? {
+            var items: [Item] = []
+            var header = range.lowerBound
+            while header + RecordHeader.end <= range.upperBound {
+                let entries = header + RecordHeader.end
+                let entriesSize = Int(clamping: buffer[word: header + RecordHeader.entriesSize])
+                guard entriesSize <= range.upperBound - entries else { return nil }
+                let group = buffer[word: header + RecordHeader.group]
+                if wantedGroup == nil || wantedGroup == group {
+                    let record = LogRecord(
+                        start: LogPosition(in: buffer, at: header + RecordHeader.startPosition),
+                        end: LogPosition(in: buffer, at: header + RecordHeader.endPosition),
+                        bytes: Array(buffer[entries..<entries + entriesSize]))
+                    items.append((group, record))
+                }
+                header = entries + entriesSize
+            }
             return items
         }
     }

@@ -1,45 +1,12 @@
 import Synchronization
 
-/// The records of a segment by group, from one pass over its file.
-struct SegmentContents {
-    private var groups: [UInt64: [(offset: Int, record: LogRecord)]] = [:]
-    /// The batches that were read and are intact.
-    private var intact = 0..<0
-    /// The approximate size in memory.
-    private(set) var bytes = 0
-
-    /// Reads the batches of some extents, up to the first damage. A reader that needs more finds that damage itself.
-    init(
-        _ segment: Segment, _ extents: [GroupHistory.Extent], on disk: any Disk,
-        keeping isKept: (_ group: UInt64, LogRecord) -> Bool
-    ) {
-        // If the segment cannot be opened, the cache stays empty, and the reader meets the error itself.
-        guard let start = extents.map(\.bytes.lowerBound).min(), let end = extents.map(\.bytes.upperBound).max(),
-            var scanner = try? Segment.Scanner(segment, start..<end, on: disk, into: BlockBuffer())
-        else { return }
-        while case let offset = scanner.offset, let items = scanner.next() {
-            for (group, record) in items where !record.isMark && isKept(group, record) {
-                groups[group, default: []].append((offset, record))
-                bytes += record.bytes.count + 2 * MemoryLayout<LogRecord>.stride
-            }
-        }
-        intact = start..<scanner.offset
-    }
-
-    /// Returns the kept records of a group in an extent; nil unless all of the extent was read.
-    func records(of group: UInt64, in extent: GroupHistory.Extent) -> [LogRecord]? {
-        guard extent.bytes.clamped(to: intact) == extent.bytes else { return nil }
-        return groups[group]?.filter { extent.bytes.contains($0.offset) }.map(\.record)
-    }
-}
-
 /// Reads each segment once for all groups that have entries after their last snapshots in it.
 struct SegmentCache: Sendable {
     let store: LogStore
     let contents: Contents
     let pause: @Sendable () -> Void
 
-    /// The limit of the cache. Further segments are read by each group.
+    /// The most memory that the cache adds to a start. Further segments are read by each group.
     private static let bytesMax = 256 << 20
 
     /// The part of the cache that lives as long as the store.
@@ -47,7 +14,10 @@ struct SegmentCache: Sendable {
         fileprivate let state = Mutex(State())
 
         func forgetIfIdle() {
-            state.withLock { if !exchange(&$0.wasUsed, with: false), $0.beingRead.isEmpty { $0 = State() } }
+            state.withLock { state in
+                if !state.wasUsed, state.beingRead.isEmpty { state = State() }
+                state.wasUsed = false
+            }
         }
     }
 
@@ -61,22 +31,28 @@ struct SegmentCache: Sendable {
     /// Returns the records of an extent from an index on; nil if the caller has to read them itself.
     func records(of group: UInt64, in extent: GroupHistory.Extent, from index: UInt64) -> [LogRecord]? {
         let segment = extent.segment
-        let mustRead = contents.state.withLock {
-            $0.wasUsed = true
-            return $0.segments[segment] == nil && $0.bytes < Self.bytesMax && $0.beingRead.insert(segment).inserted
+        let mustRead = contents.state.withLock { state in
+            state.wasUsed = true
+            guard state.segments[segment] == nil, state.bytes < Self.bytesMax else { return false }
+            // The first reader reads the segment, and later readers wait for it below.
+            return state.beingRead.insert(segment).inserted
         }
         if mustRead {
             let read = read(segment)
             contents.state.withLock { state in
-                state.bytes = state.bytes + read.bytes
+                state.bytes += read.bytes
                 state.segments[segment] = read
                 state.wasUsed = true
                 state.beingRead.remove(segment)
             }
         }
         while contents.state.withLock({ $0.beingRead.contains(segment) }) { pause() }
-        let records = contents.state.withLock { $0.segments[segment] }?.records(of: group, in: extent)
-        return records?.first?.start.index ?? .max <= index ? records : nil
+        let cached = contents.state.withLock { $0.segments[segment] }
+        // The cache lacks the records before a group's last snapshot.
+        guard let records = cached?.records(of: group, in: extent), let first = records.first,
+            first.start.index <= index
+        else { return nil }
+        return records
     }
 
     private func read(_ segment: Segment) -> SegmentContents {
@@ -91,7 +67,8 @@ struct SegmentCache: Sendable {
         }
         // A group that has a segment to itself gains nothing from a copy in memory.
         return SegmentContents(segment, starts.count > 1 ? extents : [], on: store.disk) { group, record in
-            record.end.index > starts[group] ?? .max
+            guard let start = starts[group] else { return false }
+            return record.end.index > start
         }
     }
 }
