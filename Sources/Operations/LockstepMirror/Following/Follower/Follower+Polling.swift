@@ -41,8 +41,8 @@ extension Follower {
         }
         lastProbedRound = poll.round
 
-        // A member has committed all entries that it sends before a report by the time that it reads the report's ends.
-        // So if all recent entries are from the reporter, they can all be in the base, which saves a round trip.
+        // A shortcut saves a round trip if the reporter is the only source. A member sends only committed entries, and it
+        // reads the ends of a report after those entries were committed. So everything that has arrived is a safe base.
         let isSoleSource = sources.allSatisfy { $0 === reporter } && isOnlySender(reporter, since: poll)
         let base = isSoleSource ? logs.cutFinder.received : poll.base
         logs.cutFinder.add(CutFinder.Probe(base: base, ends: ends))
