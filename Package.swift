@@ -418,7 +418,7 @@ let package = Package(
                 "LockstepDemo", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
                 "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTestSupport",
                 "LockstepTesting", .configuration,
-            ]),
+            ], exclude: ["Log/Fixtures"]),
         .tests(
             "Lab/LockstepLabTests",
             [
