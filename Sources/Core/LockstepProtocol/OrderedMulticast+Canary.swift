@@ -4,24 +4,24 @@ import Synchronization
 // Contained execution: the part of a shard's ``Canary``, and that of the members that follow it.
 extension OrderedMulticast {
     /// True if this member runs each message before the others.
-    package var isCanary: Bool { canary?.place == layout.me }
+    package var isCanary: Bool { gate.isCanary }
 
-    /// True if the shard has a canary that announces each message.
-    package var hasAnnouncements: Bool { canary?.announces == true }
+    /// True if the canary has taken messages, and has not noted yet that it has survived them.
+    package var isAhead: Bool { gate.isAhead }
 
     // MARK: - At the canary
 
     /// True if messages may be taken. From when it has wedged to the trim, a member of a shard with a canary takes none.
     @inline(__always)
     mutating func canTake() throws(ProtocolError) -> Bool {
-        guard canary != nil, stage != .trimmed else { return true }
+        guard gate.hasCanary, stage != .trimmed else { return true }
         return try canaryLetsTake()
     }
 
     private mutating func canaryLetsTake() throws(ProtocolError) -> Bool {
         guard stage == .running, !isAhead else { return false }
         guard isCanary, let next = try nextStableMessage() else { return true }
-        guard hasAnnouncements else { return beginAhead(at: next) }
+        guard gate.hasAnnouncements else { return beginAhead(at: next) }
         announce(next)
         return true
     }
@@ -42,19 +42,19 @@ extension OrderedMulticast {
 
     private mutating func announce(_ position: UInt64) {
         row.canaryStep = CanaryStep(announcing: position).count
-        if !rules.contains(.announce) { cleared = position + 1 }
+        if !rules.contains(.announce) { gate.close(at: position + 1) }
     }
 
     /// Notes that the canary is about to run messages; false if it must not, because a member has wedged the view.
     ///
     /// A member that wedges either reads this note, or is seen here.
     private mutating func beginAhead(at position: UInt64) -> Bool {
-        guard cleared == .max else { return false }
+        guard gate.isOpen else { return false }
         runningMark?.set(position)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         guard isViewEnding else { return true }
         runningMark?.clear()
-        cleared = cursor
+        gate.close(at: cursor)
         return false
     }
 
@@ -62,23 +62,21 @@ extension OrderedMulticast {
     @inline(__always)
     mutating func endTaking(hasMessages: Bool) {
         guard isCanary, stage == .running else { return }
-        if hasMessages { isAhead = true } else { runningMark?.clear() }
+        if hasMessages { gate.noteAhead() } else { runningMark?.clear() }
     }
 
     /// Notes at the canary that the messages that were taken have run. The others hear of it with the next ``publish(_:)``.
     package mutating func noteSurvived() throws(ProtocolError) {
         guard isAhead, stage == .running else { return }
-        // Stable rounds without a message may lie behind the last one.
-        isAhead = false
-        restedAt = cursor
+        gate.noteSurvived(below: cursor)
         row.canaryStep = CanaryStep(survived: cursor).count
-        if hasAnnouncements {
+        if gate.hasAnnouncements {
             if let next = try nextStableMessage() { announce(next) }
         } else {
             region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].row + CounterRow.survived)
             runningMark?.clear()
             atomicMemoryFence(ordering: .sequentiallyConsistent)
-            if isViewEnding { cleared = cursor }
+            if isViewEnding { gate.close(at: cursor) }
         }
     }
 
@@ -86,12 +84,12 @@ extension OrderedMulticast {
     /// survived them, so no decision on the next view leaves them out.
     package var isConfirmed: Bool {
         guard !isAhead else { return false }
-        return !rules.contains(.clear) || (hasAnnouncements ? echoedStep.survived >= cursor : cleared == .max)
+        return !rules.contains(.clear) || (gate.hasAnnouncements ? echoedStep.survived >= cursor : gate.isOpen)
     }
 
     /// The word in which this member notes the position that it runs; nil unless it is a canary that does not announce.
     package var runningMark: RunningMark? {
-        guard isCanary, !hasAnnouncements else { return nil }
+        guard isCanary, !gate.hasAnnouncements else { return nil }
         return RunningMark(region: region, offset: layout.members[layout.me].row + CounterRow.running, tag: tag)
     }
 
@@ -100,19 +98,21 @@ extension OrderedMulticast {
     /// Repeats the step of an announcing canary in this member's counters.
     @inline(__always)
     mutating func echoCanary() {
-        if hasAnnouncements, let other = otherCanary { row.canaryStep = max(row.canaryStep, count(other.canaryStep)) }
+        if gate.hasAnnouncements, let other = otherCanary {
+            row.canaryStep = max(row.canaryStep, count(other.canaryStep))
+        }
     }
 
     /// Lets this member run the messages that the last ``observe()`` has cleared. To be called after a push, for which others wait.
     package mutating func followCanary() {
-        guard canary != nil, stage == .running else { return }
-        if hasAnnouncements {
+        guard gate.hasCanary, stage == .running else { return }
+        if gate.hasAnnouncements {
             let step = isCanary || rules.contains(.echo) ? echoedStep : CanaryStep(count: row.canaryStep)
-            cleared = max(cleared, isCanary ? step.announced : step.survived)
+            gate.clear(below: isCanary ? step.announced : step.survived)
         } else if let other = otherCanary {
             let survived = CanaryStep(count: count(other.canaryStep)).survived
             // A member that has wedged may have read less.
-            if survived > cleared, !isViewEnding { cleared = survived }
+            if survived > gate.cleared, !isViewEnding { gate.clear(below: survived) }
         }
     }
 
@@ -122,7 +122,7 @@ extension OrderedMulticast {
     }
 
     /// The canary, if that is another member.
-    private var otherCanary: Other? { isCanary ? nil : others.first { $0.member == canary?.place } }
+    private var otherCanary: Other? { isCanary ? nil : others.first { $0.member == gate.canary?.place } }
 
     /// True if a member has wedged the view, or uses the same memory for a later one.
     private var isViewEnding: Bool {
@@ -135,11 +135,11 @@ extension OrderedMulticast {
     mutating func findCanary() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].row + CounterRow.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        cleared = cursor
+        gate.close(at: cursor)
         guard let other = otherCanary else { return (cursor, .itself) }
         let step = CanaryStep(count: row.canaryStep)
-        let begun = hasAnnouncements ? step.announced : count(other.load(CounterRow.running))
-        let survived = max(cursor, hasAnnouncements ? step.survived : count(other.load(CounterRow.survived)))
+        let begun = gate.hasAnnouncements ? step.announced : count(other.load(CounterRow.running))
+        let survived = max(cursor, gate.hasAnnouncements ? step.survived : count(other.load(CounterRow.survived)))
         return begun > survived ? (begun - 1, .running) : (survived, .well)
     }
 }

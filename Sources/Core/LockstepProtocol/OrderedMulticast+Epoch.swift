@@ -19,7 +19,7 @@ extension OrderedMulticast {
     package mutating func wedge() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         if let atWedge { return atWedge }
         if stage == .running { stage = .wedged }
-        let found = canary == nil ? (row.received, .none) : findCanary()
+        let found = gate.hasCanary ? findCanary() : (row.received, .none)
         atWedge = found
         return found
     }
@@ -33,7 +33,7 @@ extension OrderedMulticast {
         precondition(stage == .wedged, "a shard must be wedged before it ends")
         guard cursor <= trim || delivery == .senders, trim <= row.received else { throw .wrongTrim(trim) }
         stage = .trimmed
-        cleared = .max
+        gate.open()
         stable = rules.contains(.drop) ? trim : row.received
     }
 
@@ -86,7 +86,10 @@ extension OrderedMulticast {
 
     /// Returns false if the trim may lie before another member's position: the shard has a canary, and this member
     /// reported a lower position at the wedge.
-    package func maySkip(to position: UInt64) -> Bool { canary == nil || position <= atWedge?.position ?? .max }
+    package func maySkip(to position: UInt64) -> Bool {
+        guard gate.hasCanary, let atWedge else { return true }
+        return position <= atWedge.position
+    }
 
     /// Skips the messages already delivered by the member whose state this one was given. By then every member has
     /// received them.
@@ -94,7 +97,7 @@ extension OrderedMulticast {
         observe()
         let all = max(stable, position)
         stable = position
-        cleared = max(cleared, position)
+        gate.clear(below: position)
         while try take(upTo: .max, { note($1) }) > 0 {}
         stable = all
     }

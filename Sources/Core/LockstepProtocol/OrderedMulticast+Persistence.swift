@@ -5,7 +5,7 @@ import LockstepFabric
 extension OrderedMulticast {
     /// Notes that this member's log is durable up to an index. Returns true if the next ``publish(_:)`` has to tell that.
     package mutating func notePersisted(_ index: UInt64) -> Bool {
-        precondition(canary == nil, "a durable group must have no canary")
+        precondition(!gate.hasCanary, "a durable group must have no canary")
         defer { row.canaryStep = max(row.canaryStep, index) }
         return index > row.canaryStep
     }
@@ -27,7 +27,9 @@ extension OrderedMulticast {
         var least = row.canaryStep
         var most = row.canaryStep
         for other in others where members >> other.member & 1 == 1 {
-            (least, most) = (min(least, count(other.canaryStep)), max(most, count(other.canaryStep)))
+            let index = count(other.canaryStep)
+            least = min(least, index)
+            most = max(most, index)
         }
         return least...most
     }
@@ -49,7 +51,7 @@ extension OrderedMulticast {
     /// - Parameter members: One bit for each place in the shard.
     package func marked(by members: UInt64) -> ClosedRange<UInt64> {
         var least = marks?.own ?? 0
-        var most = marks?.own ?? 0
+        var most = least
         for other in others where members >> other.member & 1 == 1 {
             let index = count(other.load(CounterRow.marked))
             least = min(least, index)

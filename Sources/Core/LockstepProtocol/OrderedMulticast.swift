@@ -38,14 +38,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private var published = Counters()
     /// This member's mark, and the sum of the other members' marks at the last look; nil unless entries wait for marks.
     var marks: (own: UInt64, others: UInt64)?
-    /// The member that runs each message before the others; nil if there is none.
-    let canary: Canary?
-    /// The position from which no message may run yet: `.max` without a canary.
-    var cleared: UInt64
-    /// True if the canary has taken messages, and has not noted yet that it has survived them.
-    package internal(set) var isAhead = false
-    /// The value of ``stable`` for which everything that may run has been taken.
-    var restedAt: UInt64 = 0
+    /// Holds back the stable messages that the shard's canary has not survived yet.
+    var gate: CanaryGate
     /// The position from which nothing is received yet: `.max` unless this member screens messages.
     var screened = UInt64.max
     var screening = Screening()
@@ -199,8 +193,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         self.layout = layout
         self.region = region
         self.rules = rules
-        self.canary = rules.contains(.canary) ? canary : nil
-        cleared = self.canary.map { $0.place == layout.me && !$0.announces ? .max : 0 } ?? .max
+        gate = CanaryGate(of: layout.me, canary: rules.contains(.canary) ? canary : nil)
         keepsOrder = rules.contains(.order)
         self.tag = tag
         self.delivery = delivery
@@ -300,7 +293,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if a deliverable position has not been taken.
     package var hasStable: Bool {
         switch delivery {
-        case .total: cursor < stable && (cursor < cleared || restedAt < stable)
+        case .total: cursor < stable && gate.mayAdvance(cursor, towards: stable)
         case .senders: sources.contains { $0.next < .max }
         }
     }
@@ -679,7 +672,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     func position(_ round: UInt64, _ place: Int) -> UInt64 { round * UInt64(sources.count) + UInt64(place) }
 
     /// The position below which messages may be delivered.
-    private var deliverable: UInt64 { delivery == .total ? min(stable, cleared) : .max }
+    private var deliverable: UInt64 { delivery == .total ? min(stable, gate.cleared) : .max }
 
     @inline(__always)
     private mutating func look(_ place: Int) throws(ProtocolError) {
@@ -703,8 +696,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             row.released = row.received
         case .total where stable > cursor:
             // Rounds without a message need not wait for the canary.
-            cursor = cleared == .max ? stable : max(cursor, sources.reduce(stable) { min($0, $1.next) })
-            restedAt = stable
+            cursor = gate.isOpen ? stable : max(cursor, sources.reduce(stable) { min($0, $1.next) })
+            gate.noteRest(at: stable)
         case .total:
             break
         }
