@@ -4,13 +4,8 @@ import Glibc
 package enum KernelFile {
     /// Returns the bytes of a file; none if the file cannot be read.
     package static func bytes(_ path: String) -> [UInt8] {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return [] }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 16 * 1024)
-        while case let count = read(file, &part, part.count), count > 0 { bytes += part.prefix(count) }
-        return bytes
+        // The files differ between kernels, and those of a process vanish with the process. Callers expect that.
+        (try? InputFile(path).readToEnd()) ?? []
     }
 
     /// Returns the text of a file; nil if the file is empty or cannot be read.

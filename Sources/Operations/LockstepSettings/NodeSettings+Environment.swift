@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepFabric
 
 extension NodeSettings {
     private static let fileVariable = "LOCKSTEP_SETTINGS_FILE"
@@ -76,17 +77,16 @@ extension NodeSettings {
     }
 
     private static func contents(of path: String) throws(LockstepError) -> String {
-        var bytes = [UInt8](repeating: 0, count: fileBytesMax + 1)
-        // Non-blocking, so that opening a pipe does not wait for a writer.
-        let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        defer { if file >= 0 { close(file) } }
-        let count = file < 0 ? -1 : Glibc.read(file, &bytes, bytes.count)
-        guard (0...fileBytesMax).contains(count) else {
-            let reason = String(cString: strerror(count < 0 ? errno : EFBIG))
-            throw LockstepError(
-                .invalidConfiguration,
-                "\(fileVariable) is \"\(path)\": \(reason). Name a readable file of at most \(fileBytesMax) bytes.")
+        let reason: String
+        do {
+            let bytes = try InputFile(path, waitsForWriter: false).read(upTo: fileBytesMax + 1)
+            if bytes.count <= fileBytesMax { return String(decoding: bytes, as: UTF8.self) }
+            reason = String(cString: strerror(EFBIG))
+        } catch {
+            reason = error.reason
         }
-        return String(decoding: bytes[..<count], as: UTF8.self)
+        throw LockstepError(
+            .invalidConfiguration,
+            "\(fileVariable) is \"\(path)\": \(reason). Name a readable file of at most \(fileBytesMax) bytes.")
     }
 }

@@ -5,6 +5,7 @@ import Lockstep
 import LockstepCollectives
 import LockstepConsole
 import LockstepCoordination
+import LockstepFabric
 import LockstepFiles
 import LockstepKafka
 import LockstepLog
@@ -110,9 +111,10 @@ struct StoreCommand: AsyncParsableCommand {
     func validate() throws {
         guard !directory.isEmpty else { throw ValidationError("Name a directory for the data with --data.") }
         try ValidationError.check(nodes ?? 1, in: 1...64, named: "--nodes")
-        try ValidationError.check(port, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--port")
-        try ValidationError.check(
-            kafkaPort ?? 1, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--kafka-port")
+        // Several nodes take consecutive ports, so only a single node can let the system choose one with port 0.
+        let firstPorts = nodes.map { 1...65536 - $0 } ?? (0...65535)
+        try ValidationError.check(port, in: firstPorts, named: "--port")
+        try ValidationError.check(kafkaPort ?? 1, in: firstPorts, named: "--kafka-port")
         try ValidationError.check(kafkaPartitions, in: 1...1024, named: "--kafka-partitions")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
@@ -147,16 +149,17 @@ struct StoreCommand: AsyncParsableCommand {
         return configuration
     }
 
+    /// The bytes of a password file that are read. No password is that long.
+    private static let passwordBytesMax = 1024
+
     private static func firstLine(of path: String) throws -> String {
-        var bytes = [UInt8](repeating: 0, count: 1024)
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        defer { if file >= 0 { close(file) } }
-        guard file >= 0, case let count = read(file, &bytes, bytes.count), count >= 0 else {
-            throw LockstepError(
-                .invalidConfiguration,
-                "The file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
+        do {
+            let bytes = try InputFile(path).read(upTo: passwordBytesMax)
+            let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+            return String(decoding: line, as: UTF8.self)
+        } catch {
+            throw LockstepError(.invalidConfiguration, "The file \"\(path)\" cannot be read: \(error.reason).")
         }
-        return String(decoding: bytes[..<count].prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
     }
 
     /// Returns the name of the cluster: that of the setting, or that of the first directory that has one, or a new name. The port in a
