@@ -2,7 +2,9 @@ import Lockstep
 import LockstepConsole
 
 extension NodeStatus {
-    /// The status as JSON.
+    /// The status as `lockstep status --json` prints it. Scripts rely on these keys, and on `null` for an absent value.
+    ///
+    /// `/status.json` is another document: it shows a `NodeReport`, and may change with the live page.
     var json: JSONObject {
         [
             "cluster": cluster,

@@ -2,6 +2,9 @@ import FoundationEssentials
 import Lockstep
 
 /// The answer to `/status.json`, which the live page shows. Times are in seconds, and points in time in seconds since 1970.
+///
+/// The document shows a `NodeReport`, which is cheap enough to take every second, and may change with the page. `lockstep status --json`
+/// shows a `NodeStatus`, which asks every replica, and keeps its keys.
 struct StatusDocument: Encodable {
     private let cluster, node, state: String
     private let time: Double
