@@ -66,20 +66,22 @@ struct UpdateReader {
 
     /// Checks code that creates the initial state, for which an update's context does not exist yet.
     private mutating func read(initial code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
-        var names = names
-        names.addVariables(in: declaration)
-        let visitor = UpdateVisitor(names)
-        visitor.walk(code)
-        mistakes += visitor.mistakes.compactMap(\.inInitialState)
+        mistakes += mistakesWithoutContext(in: code, declaredIn: declaration).compactMap(\.inInitialState)
     }
 
     /// Checks migration code, which runs without an update's context.
     private mutating func read(migration code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
+        mistakes += mistakesWithoutContext(in: code, declaredIn: declaration).map(\.inMigration)
+    }
+
+    private func mistakesWithoutContext(in code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol)
+        -> [Mistake]
+    {
         var names = names
         names.addVariables(in: declaration)
         let visitor = UpdateVisitor(names)
         visitor.walk(code)
-        mistakes += visitor.mistakes.map(\.inMigration)
+        return visitor.mistakes
     }
 
     /// Returns false for static and nonisolated members: they do not touch the state, and are callable from outside.

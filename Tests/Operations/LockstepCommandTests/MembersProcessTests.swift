@@ -35,15 +35,20 @@ struct MembersProcessTests {
         return try await Node.join(configuration)
     }
 
+    /// Joins "a" and "b" at the same time, because each waits for the other.
+    private func joinBoth() async throws -> (a: Node, b: Node) {
+        async let a = join("a")
+        async let b = join("b")
+        return try await (a, b)
+    }
+
     private func forget(_ words: String...) async throws -> CommandRun {
         try await CommandRun(["members", "forget", "b", "--cluster", cluster] + words)
     }
 
     @Test("`members` lists a member until it is drained or removed", arguments: ["drain", "remove"])
     func takesAMemberOut(command: String) async throws {
-        async let first = join("a")
-        async let second = join("b")
-        let (a, b) = try await (first, second)
+        let (a, b) = try await joinBoth()
         #expect(try await CommandRun(["members", "--cluster", cluster]).text.contains("  b  member"))
         #expect(try await CommandRun([command, "x", "--cluster", cluster]).status == .code(1))
         let run = try await CommandRun([command, "b", "--cluster", cluster])
@@ -55,9 +60,7 @@ struct MembersProcessTests {
 
     @Test("`group delete` deletes a group on all members, and refuses a name that no group has")
     func deletesAGroup() async throws {
-        async let first = join("a")
-        async let second = join("b")
-        let (a, b) = try await (first, second)
+        let (a, b) = try await joinBoth()
         _ = try await a.host("notes") { Notebook(actorSystem: $0) }
         let notes = try await b.host("notes") { Notebook(actorSystem: $0) }
         try await notes.add("first")
@@ -72,9 +75,7 @@ struct MembersProcessTests {
 
     @Test("`group keep` lets a group whose replicas differ go on with the chosen replica")
     func keepsAReplica() async throws {
-        async let first = join("a")
-        async let second = join("b")
-        let (a, b) = try await (first, second)
+        let (a, b) = try await joinBoth()
         var options = GroupOptions()
         options.auditInterval = 1
         options.savesEvidence = false
@@ -93,9 +94,7 @@ struct MembersProcessTests {
 
     @Test("`members forget` requires --yes and removes only a silent member")
     func forgetsAMemberThatHasEnded() async throws {
-        async let first = join("a")
-        async let second = join("b")
-        let (a, b) = try await (first, second)
+        let (a, b) = try await joinBoth()
         let unasked = try await forget()
         #expect(unasked.status == .code(1) && unasked.text.contains("add --yes"), "\(unasked.text)")
         let living = try await forget("--yes")

@@ -67,7 +67,7 @@ struct Program {
         for _ in 0..<seconds {
             var made = 0
             var refused = 0
-            var end = ContinuousClock.now + .seconds(1)
+            let end = ContinuousClock.now + .seconds(1)
             while .now < end {
                 var calls: [Call<Void>] = []
                 for _ in 0..<16 {

@@ -50,11 +50,11 @@ struct Bank {
         for _ in 0..<seconds {
             var count = 0
             var longest = Duration.zero
-            var end = ContinuousClock.now + .seconds(1)
+            let end = ContinuousClock.now + .seconds(1)
             while .now < end {
                 let start = ContinuousClock.now
                 try await accounts.transfer(1, from: .random(in: numbers), to: .random(in: numbers))
-                count = count + 1
+                count += 1
                 longest = max(longest, .now - start)
             }
             print("\(count) transfers, the longest in \(Int(longest / .milliseconds(1))) ms")

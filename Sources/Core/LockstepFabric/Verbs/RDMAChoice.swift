@@ -26,7 +26,9 @@ package struct RDMAChoice: Sendable, Equatable {
                 isConfiguration: true
             )
         }
-        let named = ports.filter { (device ?? $0.device) == $0.device && (number ?? $0.number) == $0.number }
+        let named = ports.filter { port in
+            (device == nil || device == port.device) && (number == nil || number == port.number)
+        }
         guard !named.isEmpty else {
             let names = ports.map { "\($0.device):\($0.number)" }.joined(separator: ", ")
             throw FabricError(

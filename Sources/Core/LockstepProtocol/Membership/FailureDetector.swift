@@ -82,7 +82,7 @@ struct FailureDetector {
     }
 
     /// Gives every peer that is connected and not dead as much time as if it had been heard just now.
-    mutating func renewPatience() {
+    mutating func restartTimeouts() {
         for peer in connected where peers[peer.index]?.isDead == false { peers[peer.index]?.heardAt = awake }
     }
 
@@ -162,10 +162,10 @@ struct FailureDetector {
     func hears(_ member: MemberRecord) -> Bool {
         guard connected.contains(member.peer), let state = state(of: member), !state.isDead else { return false }
         let silence = awake - state.heardAt
-        return silence <= patience(with: state) || awake <= state.excusedUntil && silence <= settings.starvationMax
+        return silence <= timeout(for: state) || awake <= state.excusedUntil && silence <= settings.starvationMax
     }
 
-    private func patience(with state: PeerState) -> Int64 { settings.timeout + (state.isNew ? settings.grace : 0) }
+    private func timeout(for state: PeerState) -> Int64 { settings.timeout + (state.isNew ? settings.grace : 0) }
 
     /// Returns the peers that a step at `now` finds silent, unless they are excused.
     func overdue(at now: Int64) -> PeerSet {
@@ -174,7 +174,7 @@ struct FailureDetector {
         for peer in connected {
             guard let state = peers[peer.index], !state.isDead else { continue }
             let silence = awake - state.heardAt
-            if silence > patience(with: state) && silence <= settings.starvationMax { overdue.insert(peer) }
+            if silence > timeout(for: state) && silence <= settings.starvationMax { overdue.insert(peer) }
         }
         return overdue
     }
@@ -217,7 +217,7 @@ package struct MembershipSettings: Hashable, Sendable {
     /// The time that a peer may be silent if it only lacks a processor.
     var starvationMax: Int64 { 20 * timeout }
     /// The time for which a leader waits while members disagree on which of them is silent.
-    var disputePatience: Int64 { 5 * timeout }
+    var disputeTimeout: Int64 { 5 * timeout }
     /// The time for which a dispute counts against its two members.
     var disputeMemory: Int64 { 100 * timeout }
     /// The duration of a lease by its holder's clock, chosen so that the lease is over, and the grant as well, when the

@@ -113,9 +113,12 @@ extension MembershipMachine {
     }
 
     private func dead(withoutPromiseAbove ballot: UInt64) -> PeerSet {
-        dead.isEmpty
-            ? dead
-            : PeerSet(
-                view.members.filter { dead.contains($0.peer) && slot(of: $0)?.promised ?? 0 <= ballot }.map(\.peer))
+        guard !dead.isEmpty else { return dead }
+        let members = view.members.filter { member in
+            guard dead.contains(member.peer) else { return false }
+            let promised = slot(of: member)?.promised ?? 0
+            return promised <= ballot
+        }
+        return PeerSet(members.map(\.peer))
     }
 }

@@ -5,7 +5,7 @@ extension MembershipMachine {
     /// True if the view has been wedged for so long that a dispute is decided, and no longer waited out.
     var isArbitrating: Bool {
         guard rules.contains(.arbiter), let wedgedAt = ballots.wedgedAt else { return false }
-        return detector.awake - wedgedAt >= settings.disputePatience
+        return detector.awake - wedgedAt >= settings.disputeTimeout
     }
 
     /// True in the second timeout of a view change. Nearly all changes end earlier, and a dispute is decided later.

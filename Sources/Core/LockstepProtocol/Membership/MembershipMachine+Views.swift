@@ -49,7 +49,11 @@ extension MembershipMachine {
 
     /// Returns true if every member of `next` that is heard has begun that view.
     func isKnown(_ next: MembershipView) -> Bool {
-        next.members.allSatisfy { !hears($0) || row(of: $0)?.slot(next.number).tagged ?? 0 >= next.number }
+        next.members.allSatisfy { member in
+            guard hears(member) else { return true }
+            let begun = row(of: member)?.slot(next.number).tagged ?? 0
+            return begun >= next.number
+        }
     }
 
     mutating func end(_ exclusion: Exclusion) -> Bool {

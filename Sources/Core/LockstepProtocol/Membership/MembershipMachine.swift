@@ -226,8 +226,9 @@ package struct MembershipMachine: ~Copyable {
 
     /// Lets the next step send a heartbeat if a peer waits for its first echo, without which it cannot join. Returns true if one does.
     package mutating func hastenFirstEcho() -> Bool {
-        let isOwed = detector.connected.contains {
-            detector.row(at: $0)?.heartbeat ?? 0 > 0 && own.reader.echo(of: $0).beat == 0
+        let isOwed = detector.connected.contains { peer in
+            guard let row = detector.row(at: peer) else { return false }
+            return row.heartbeat > 0 && own.reader.echo(of: peer).beat == 0
         }
         if isOwed { detector.makeBeatDue() }
         return isOwed
@@ -286,7 +287,7 @@ package struct MembershipMachine: ~Copyable {
         if dead != own.reader.dead { own.write(dead.bits, at: layout.dead) }
         // Members that were out of reach together come back one after the other: the last of them must not be left out
         // for that.
-        if !reportedMajority, isMajority(besides: dead, { hears($0) }) { detector.renewPatience() }
+        if !reportedMajority, isMajority(besides: dead, { hears($0) }) { detector.restartTimeouts() }
         let silent = PeerSet(bits: view.members.reduce(0) { $0 | (hears($1) ? 0 : 1 << $1.peer.index) })
         if silent != suspects {
             suspects = silent

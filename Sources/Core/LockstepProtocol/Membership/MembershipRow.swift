@@ -123,7 +123,7 @@ struct OwnMembershipRow {
         switch field {
         case \.accepted: acceptances.append(slot.acceptance)
         case \.promised:
-            vouched = vouched + acceptances
+            vouched += acceptances
             acceptances = []
         default: break
         }

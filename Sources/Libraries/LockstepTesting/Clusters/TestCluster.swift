@@ -304,16 +304,17 @@ public final class TestCluster: Sendable {
     ///
     /// - Parameter failingEffects: The number of effects that have stayed for `failureTimeout`, and are not waited for again.
     private func finishDueWork(apartFrom failingEffects: inout Int) async throws -> Duration? {
-        let patience = ContinuousClock.now + configurations[0].failureTimeout
+        let effectsDeadline = ContinuousClock.now + configurations[0].failureTimeout
         var next = Duration?.none
         var quietLooks = 0
         let isQuiet = try await wait(upTo: configurations[0].callTimeout) {
             let work = try await concurrentMap(majority) { await $0.followTestClock() }
             let effects = work.map(\.effects).max() ?? 0
-            failingEffects = .now < patience ? min(failingEffects, effects) : effects
+            failingEffects = .now < effectsDeadline ? min(failingEffects, effects) : effects
             next = work.compactMap(\.nextTimer).min()
+            let isTimerDue = next.map { $0 <= .zero } == true
             // One look can miss a call that is on its way from one group to another.
-            quietLooks = effects <= failingEffects && next.map { $0 > .zero } ?? true ? quietLooks + 1 : 0
+            quietLooks = effects <= failingEffects && !isTimerDue ? quietLooks + 1 : 0
             return quietLooks == 2
         }
         guard isQuiet else {

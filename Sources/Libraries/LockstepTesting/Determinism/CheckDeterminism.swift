@@ -97,7 +97,8 @@ private func compare<Replica: ReplicatedActor>(
                     "The replicas \"a\" and \"\(member)\" were never equal after the last update of the history.")
         }
         try await Task.sleep(for: .milliseconds(1))
-        (expected, status) = (try await steady.status(hashingState: true), try await readStatus())
+        expected = try await steady.status(hashingState: true)
+        status = try await readStatus()
     }
     if let divergence = expected.divergence { throw DeterminismError(divergence) }
 }

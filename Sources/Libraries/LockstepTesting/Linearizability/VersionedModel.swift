@@ -63,7 +63,8 @@ public struct VersionedModel: SequentialModel {
             guard let version = output.version else {
                 return replaced == nil || state.version == replaced ? nil : state
             }
-            return mayReplace && version > state.version ?? 0 ? State(value: value, version: version) : nil
+            let formerVersion = state.version ?? 0
+            return mayReplace && version > formerVersion ? State(value: value, version: version) : nil
         }
     }
 }

@@ -17,7 +17,9 @@ enum FabricTrial: String, CaseIterable {
         mutating func receive(_ message: RawMessage, _ bytes: RawSpan) { self.bytes += bytes.byteCount }
     }
 
-    private static let (messageCount, messageBytes) = (21, 100)
+    /// The number of timed messages. It is odd, so that one of the times is the median.
+    private static let messageCount = 21
+    private static let messageBytes = 100
 
     /// True if this build and this host support the fabric.
     var isAvailable: Bool {

@@ -47,7 +47,7 @@ struct WriteTrial {
     /// The offset of the trial's memory, the same in both regions.
     let start: Int
     /// The longest wait for the other member, in nanoseconds.
-    var patience: Int64 = 10_000_000_000
+    var timeout: Int64 = 10_000_000_000
 
     private var peer: Peer { Peer(1 - rank) }
 
@@ -132,7 +132,7 @@ struct WriteTrial {
     /// Polls without sleeping: data that a counter has overtaken would arrive while the thread wakes up.
     private func wait(in series: Series, until isDone: () -> Bool) throws(Stall) {
         let looksPerYield = 256
-        let deadline = lockstep_monotonic_ns() + patience
+        let deadline = lockstep_monotonic_ns() + timeout
         while lockstep_monotonic_ns() < deadline {
             for _ in 0..<looksPerYield where isDone() { return }
             fabric.flush(PeerSet([peer]))

@@ -32,7 +32,7 @@ struct PeerTrialTests {
     func stall() throws {
         let mirrors = try (0..<2).map { _ in try MirrorMemory(size: WriteTrial.byteCount) }
         let fabric = try CopyingFabric(rank: 0, mirrors, reorders: false)
-        let trial = WriteTrial(fabric: fabric, rank: 0, start: 0, patience: 1_000_000)
+        let trial = WriteTrial(fabric: fabric, rank: 0, start: 0, timeout: 1_000_000)
         #expect(throws: WriteTrial.Stall.self) { try PeerTrial.size(in: trial) }
     }
 

@@ -101,7 +101,8 @@ struct SignedHistoryTests {
 
     @Test("An unsigned history, or one of another key, is continued only on request")
     func adoptsAndChangesKeys() async throws {
-        var (first, second) = try await (makeKey(), makeKey("new"))
+        var first = try await makeKey()
+        var second = try await makeKey("new")
         try await logs.expect("keygen --name k --out @", code: 1, says: "is there already")
         try await logs.run("a") { try await $0[0].add("first") }
         try await logs.expect("verify @a --keys @k.pub", code: 4, says: "not signed")
