@@ -202,7 +202,7 @@ let package = Package(
             name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
             swiftSettings: plainSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
         .swift(
-            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .logging],
+            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .deque, .logging],
             isSimulated: true),
         .swift(
             "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging],

@@ -16,6 +16,12 @@ package final class Connection<Message: ControlMessage> {
         case end(ControlFlaw?)
     }
 
+    /// An encoded message, with its header.
+    private struct Queued {
+        let bytes: [UInt8]
+        let lane: UInt64
+    }
+
     /// Nil once the connection is closed.
     package private(set) var socket: (any ControlSocket)?
     private(set) var handshake: Handshake
@@ -29,10 +35,11 @@ package final class Connection<Message: ControlMessage> {
     /// The messages that wait until the peer has room.
     private var outbox: Deque<(bytes: [UInt8], descriptor: Descriptor?)> = []
     /// The long messages, and the short ones that must not pass them. A part is sent whenever `outbox` is empty.
-    private var queued: Deque<(bytes: ArraySlice<UInt8>, lane: UInt64, isLong: Bool)> = []
+    private var queued = PartQueue<Queued>(partBytesMax: ControlLimit.payloadBytesMax)
     package private(set) var waitingBytes = 0
-    /// The size of the largest message that is accepted, and the most bytes that may wait for the peer.
+    /// The size of the largest message that is accepted.
     package var bytesMax = Message.bytesMax
+    /// The most bytes that may wait for the peer.
     package var waitingBytesMax = Message.waitingBytesMax
     /// The time of the next attempt to send while the kernel has too many descriptors in flight; else `.max`.
     private(set) var retryAt = Int64.max
@@ -55,7 +62,7 @@ package final class Connection<Message: ControlMessage> {
     package func close() {
         socket = nil
         outbox = []
-        queued = []
+        queued.removeAll()
     }
 }
 
@@ -69,10 +76,11 @@ extension Connection {
         let lane = message.lane
         waitingBytes += bytes.count
         if bytes.count > ControlLimit.messageBytesMax {
-            queued.append((bytes.dropFirst(ControlHeader.size), lane, true))
+            // Each part gets a header of its own, which counts from the time at which the part is cut.
+            queued.append(Queued(bytes: bytes, lane: lane), cutting: ControlHeader.size..<bytes.count)
             waitingBytes -= ControlHeader.size
         } else if queued.contains(where: { $0.lane == lane }) {
-            queued.append((bytes[...], lane, false))
+            queued.append(whole: Queued(bytes: bytes, lane: lane))
         } else {
             outbox.append((bytes, descriptor))
         }
@@ -81,16 +89,14 @@ extension Connection {
 
     /// Returns the first message of the outbox. If that is empty, the next part of a queued message moves there.
     private func nextToSend() -> (bytes: [UInt8], descriptor: Descriptor?)? {
-        guard outbox.isEmpty, let (bytes, lane, isLong) = queued.popFirst() else { return outbox.first }
-        guard isLong else {
-            outbox.append((Array(bytes), nil))
-            return outbox.first
+        guard outbox.isEmpty, let part = queued.popPart() else { return outbox.first }
+        if part.range.isEmpty {
+            outbox.append((part.message.bytes, nil))
+        } else {
+            let header = part.isLast ? ControlHeader.closing : ControlHeader.continued
+            outbox.append((header + part.message.bytes[part.range], nil))
+            waitingBytes += ControlHeader.size
         }
-        let rest = bytes.dropFirst(ControlLimit.payloadBytesMax)
-        if !rest.isEmpty { queued.prepend((rest, lane, true)) }
-        outbox.append(
-            ((rest.isEmpty ? ControlHeader.closing : ControlHeader.continued) + bytes.dropLast(rest.count), nil))
-        waitingBytes += ControlHeader.size
         return outbox.first
     }
 

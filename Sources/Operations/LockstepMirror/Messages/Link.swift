@@ -1,16 +1,20 @@
-import DequeModule
 import Lockstep
 
-/// One channel that carries messages of any size in small pieces, so that a slow link is not taken for a silent one.
+/// One channel that carries messages of any size in small parts, so that a slow link is not taken for a silent one.
 final class Link<Incoming: Decodable, Outgoing: Encodable> {
-    private static var pieceBytes: Int { 60 << 10 }
+    /// The most bytes of a batch in one part. A part of this size is a single message of the connection, and so a sign of life.
+    private static var partBytes: Int { 60 << 10 }
+    /// The last byte of a part: `continues` if more parts of its batch follow, and `ends` if none does.
+    private static var continues: UInt8 { 1 }
+    private static var ends: UInt8 { 0 }
     /// An entry may take a quarter of the largest ring.
     private static var batchBytesMax: Int { 1 << 29 }
 
     let channel: UInt64
     private let channels: any Transport
     private var heardAt = now()
-    private var unsent: Deque<ArraySlice<UInt8>> = []
+    private var unsent = PartQueue<[UInt8]>(partBytesMax: partBytes)
+    /// The received parts of the batch that is arriving.
     private var received: [UInt8] = []
 
     init(_ channel: UInt64, of channels: any Transport) {
@@ -30,26 +34,24 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
         guard !messages.isEmpty else { return }
         // The connection ends, so that no later message arrives without these messages.
         guard let bytes = try? WireWriter.bytes(of: messages) else { return close() }
-        unsent.append(bytes[...])
+        unsent.append(bytes, cutting: bytes.indices)
         flush()
     }
 
-    /// Sends as many pieces as there is room for. The last byte of a piece is 1 if its batch goes on.
+    /// Sends as many parts as there is room for.
     func flush() {
-        while channels.hasRoom(channel), let bytes = unsent.popFirst() {
-            let rest = bytes.dropFirst(Self.pieceBytes)
-            if !rest.isEmpty { unsent.prepend(rest) }
-            var piece = Array(bytes.dropLast(rest.count))
-            piece.append(rest.isEmpty ? 0 : 1)
-            channels.send(piece, with: nil, on: channel)
+        while channels.hasRoom(channel), let part = unsent.popPart() {
+            var bytes = Array(part.message[part.range])
+            bytes.append(part.isLast ? Self.ends : Self.continues)
+            channels.send(bytes, with: nil, on: channel)
         }
     }
 
-    /// Returns the messages that a piece completes. A malformed batch ends the connection.
-    func receive(_ piece: [UInt8]) -> [Incoming] {
+    /// Returns the messages that a part completes. A malformed batch ends the connection.
+    func receive(_ part: [UInt8]) -> [Incoming] {
         heardAt = now()
-        received += piece.dropLast()
-        if piece.last == 1, received.count <= Self.batchBytesMax { return [] }
+        received += part.dropLast()
+        if part.last == Self.continues, received.count <= Self.batchBytesMax { return [] }
         guard let messages: [Incoming] = try? WireReader.value(in: exchange(&received, with: [])) else {
             close()
             return []

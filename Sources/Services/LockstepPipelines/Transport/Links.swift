@@ -28,13 +28,14 @@ final class Links {
         case lost
     }
 
-    private enum Piece {
+    private enum Outgoing {
         case frame(Frame, Descriptor? = nil)
-        case rest(of: SharedBuffer, from: Int)
+        /// The content of a buffer, which is sent in parts.
+        case content(SharedBuffer)
     }
 
     private final class Link {
-        var unsent: Deque<Piece> = []
+        var unsent = PartQueue<Outgoing>(partBytesMax: partBytes)
         /// The buffers for the next message.
         var buffers: Deque<Value> = []
         /// The bytes that the arriving buffer still lacks. Without a writer they are dropped.
@@ -43,11 +44,12 @@ final class Links {
         var silentTicks = 0
     }
 
+    /// The most bytes of a buffer in one part. A part of this size is a single message of the connection, and so a sign of life.
     private static let partBytes = 60 << 10
 
     let channels: Channels
     private var links: [Peer: Link] = [:]
-    /// The peers that have unsent pieces.
+    /// The peers that have unsent frames.
     private var congested: Set<Peer> = []
     private var ticks = 0
 
@@ -108,24 +110,22 @@ final class Links {
             case .failure(let error): return .failure(error)
             case .lost: return .lost
             case .buffer(let buffer) where channels.isOnThisHost(peer):
-                link.unsent.append(.frame(.buffer(buffer.count), buffer.descriptor))
+                link.unsent.append(whole: .frame(.buffer(buffer.count), buffer.descriptor))
             case .buffer(let buffer):
-                link.unsent += [.frame(.buffer(buffer.count)), .rest(of: buffer, from: 0)]
+                link.unsent.append(whole: .frame(.buffer(buffer.count)))
+                link.unsent.append(.content(buffer), cutting: 0..<buffer.count)
             }
             return .buffer
         }
-        link.unsent.append(.frame(.message(packet.message, entries)))
+        link.unsent.append(whole: .frame(.message(packet.message, entries)))
         flush(link, to: peer)
     }
 
     private func flush(_ link: Link, to peer: Peer) {
-        while channels.hasRoom(peer), let piece = link.unsent.popFirst() {
-            switch piece {
+        while channels.hasRoom(peer), let part = link.unsent.popPart() {
+            switch part.message {
             case .frame(let frame, let descriptor): send(frame, with: descriptor, to: peer)
-            case .rest(let buffer, let start):
-                let end = min(start + Self.partBytes, buffer.count)
-                if end < buffer.count { link.unsent.prepend(.rest(of: buffer, from: end)) }
-                send(.part(buffer.bytes(start..<end)), to: peer)
+            case .content(let buffer): send(.part(buffer.bytes(part.range)), to: peer)
             }
         }
         if !link.unsent.isEmpty { congested.insert(peer) }
@@ -147,9 +147,9 @@ final class Links {
         for (peer, event) in channels.takeEvents(waitingUntil: deadline) {
             switch event {
             case .opened: events.append((peer, .opened))
-            case .closed(let flaw):
+            case .closed(let problem):
                 links[peer] = nil
-                events.append((peer, .closed(flaw)))
+                events.append((peer, .closed(problem)))
             case .message(let bytes, let descriptor) where !broken.contains(peer):
                 do {
                     if let packet = try receive(bytes, descriptor, from: peer) {

@@ -1,4 +1,3 @@
-import DequeModule
 import Synchronization
 
 /// Carries calls and replies of any size over the mesh, whose messages are short.
@@ -6,9 +5,14 @@ import Synchronization
 /// The long messages to one node travel one after the other, a few parts ahead of that node's receipts. Short messages pass them. When a
 /// connection ends, both sides drop its long messages, as the mesh drops the short ones.
 final class LongMessages: Sendable {
-    /// The mesh's numbers for a part, and for the receipt of one.
-    static let (partKind, receiptKind): (UInt16, UInt16) = (5, 6)
+    /// The mesh's number for a part.
+    static let partKind: UInt16 = 5
+    /// The mesh's number for the receipt of a part.
+    static let receiptKind: UInt16 = 6
+    /// The most parts that are sent without a receipt. A short message waits for no more than these parts, and they stay well below the
+    /// bytes that the mesh keeps for one peer.
     private static let partsAhead = 8
+    /// The most bytes of a message in one part. The rest of the mesh's payload is for the other fields of a ``Part``.
     private static let partBytes = ControlLimit.payloadBytesMax - 64
 
     @Wire
@@ -21,10 +25,10 @@ final class LongMessages: Sendable {
     }
 
     private struct Peer {
-        var outgoing: Deque<(kind: UInt16, bytes: [UInt8])> = []
-        /// The bytes of the first outgoing message that were sent.
-        var sent = 0
+        var outgoing = PartQueue<(kind: UInt16, bytes: [UInt8])>(partBytesMax: partBytes)
+        /// The number of sent parts whose receipts have not arrived.
         var unconfirmed = 0
+        /// The received parts of the message that is arriving.
         var incoming: [UInt8] = []
     }
 
@@ -32,7 +36,7 @@ final class LongMessages: Sendable {
 
     func send(_ kind: UInt16, _ bytes: [UInt8], to node: UInt64, over mesh: any MeshPort) {
         guard bytes.count > ControlLimit.payloadBytesMax else { return mesh.send(kind, bytes, with: nil, to: node) }
-        sendParts(to: node, over: mesh) { $0.outgoing.append((kind, bytes)) }
+        sendParts(to: node, over: mesh) { $0.outgoing.append((kind, bytes), cutting: bytes.indices) }
     }
 
     func noteReceipt(from node: UInt64, over mesh: any MeshPort) {
@@ -44,16 +48,12 @@ final class LongMessages: Sendable {
         peers.withLock { peers in
             var peer = peers.removeValue(forKey: node) ?? Peer()
             change(&peer)
-            while peer.unconfirmed < Self.partsAhead, let (kind, bytes) = peer.outgoing.first {
+            while peer.unconfirmed < Self.partsAhead, let next = peer.outgoing.popPart() {
+                let (kind, bytes) = next.message
                 let part = Part(
-                    kind: kind, size: bytes.count, offset: peer.sent,
-                    bytes: Array(bytes[peer.sent...].prefix(Self.partBytes)))
+                    kind: kind, size: bytes.count, offset: next.range.lowerBound, bytes: Array(bytes[next.range]))
                 mesh.send(Self.partKind, WireWriter.bytes(ofPlain: part), with: nil, to: node)
-                (peer.sent, peer.unconfirmed) = (peer.sent + part.bytes.count, peer.unconfirmed + 1)
-                if peer.sent == bytes.count {
-                    _ = peer.outgoing.removeFirst()
-                    peer.sent = 0
-                }
+                peer.unconfirmed += 1
             }
             peers[node] = peer
         }
