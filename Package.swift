@@ -270,8 +270,10 @@ let package = Package(
 
         // Operations: the command, and what runs a cluster in production.
         .swift("Operations/LockstepServiceLifecycle", ["Lockstep", .serviceLifecycle]),
-        .swift("Operations/LockstepSettings", ["Lockstep", "LockstepMirror", "LockstepMonitoring", .configuration]),
-        .swift("Operations/LockstepCertificates", ["LockstepCluster", .asn1, .crypto, .x509]),
+        .swift(
+            "Operations/LockstepSettings",
+            ["Lockstep", "LockstepFabric", "LockstepMirror", "LockstepMonitoring", .configuration]),
+        .swift("Operations/LockstepCertificates", ["LockstepCluster", "LockstepFabric", .asn1, .crypto, .x509]),
         .swift(
             "Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", "LockstepNetwork", .deque, .logging]),
         .swift(

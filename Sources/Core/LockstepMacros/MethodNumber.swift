@@ -1,7 +1,8 @@
 /// The number of a method in calls: the 32-bit FNV-1a hash of its full name and, if another method has that name too,
 /// of the types of its parameters.
 ///
-/// `ActorSchema.number(of:)` computes the same for a name, and `ActorSchema.number(of:taking:)` with types.
+/// `ActorSchema.number(of:)` computes the same for a name, and `ActorSchema.number(of:taking:)` with types. A macro runs in the
+/// compiler and cannot import the runtime, so the hash is written here again.
 struct MethodNumber: Hashable, CustomStringConvertible {
     private let value: UInt32
 

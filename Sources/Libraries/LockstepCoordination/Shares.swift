@@ -43,8 +43,7 @@ enum Shares {
 
     /// Returns a hash that is equal on all members: FNV-1a, then SplitMix64's mixing to spread similar names.
     private static func draw(_ item: String, _ member: String) -> UInt64 {
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for byte in [UInt8](item.utf8) + [0] + [UInt8](member.utf8) { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+        var hash = FNV1a.hash64(Array(item.utf8) + [0] + Array(member.utf8))
         hash = (hash ^ hash >> 30) &* 0xBF58_476D_1CE4_E5B9
         hash = (hash ^ hash >> 27) &* 0x94D0_49BB_1331_11EB
         return hash ^ hash >> 31

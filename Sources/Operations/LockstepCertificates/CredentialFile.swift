@@ -1,7 +1,11 @@
 import Glibc
+import LockstepFabric
 
 /// A file with a certificate or a key. It is written under a temporary name, and gets its own when it is complete.
 package struct CredentialFile {
+    /// The most bytes that are read. A bundle of all public authorities is smaller.
+    private static let bytesMax = 1 << 20
+
     package let path: String
 
     package init(_ path: String) { self.path = path }
@@ -9,12 +13,13 @@ package struct CredentialFile {
     package var exists: Bool { access(path, F_OK) == 0 }
 
     package func read() throws(CertificateProblem) -> String {
-        guard let file = fopen(path, "re") else { throw failed("opened") }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 1 << 20)
-        let count = fread(&bytes, 1, bytes.count, file)
-        guard ferror(file) == 0 else { throw failed("read") }
-        guard let text = String(validating: bytes.prefix(count), as: UTF8.self) else {
+        let bytes: [UInt8]
+        do {
+            bytes = try InputFile(path).readToEnd(upTo: Self.bytesMax)
+        } catch {
+            throw CertificateProblem("\(path) cannot be \(error.step.rawValue): \(error.reason).")
+        }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
             throw CertificateProblem("\(path) is not PEM: name another file.")
         }
         return text

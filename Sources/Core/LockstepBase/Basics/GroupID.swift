@@ -16,9 +16,7 @@ public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, 
     public var description: String { name }
 
     /// The FNV-1a hash of the name, equal on all members.
-    var stableHash: UInt64 {
-        name.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
-    }
+    var stableHash: UInt64 { FNV1a.hash64(name.utf8) }
 
     /// The partition of the group's messages where ``GroupOptions/poller`` is nil, equal on all members.
     package var partition: Int { Int((stableHash >> 32 ^ stableHash) % UInt64(PollerPartition.count)) }

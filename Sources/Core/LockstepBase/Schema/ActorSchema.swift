@@ -97,11 +97,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     }
 
     /// The number of a method, which survives reordering: the 32-bit FNV-1a hash of its full name.
-    public static func number(of name: some StringProtocol) -> UInt32 {
-        var hash: UInt32 = 2_166_136_261
-        for byte in name.utf8 { hash = (hash ^ UInt32(byte)) &* 16_777_619 }
-        return hash
-    }
+    public static func number(of name: some StringProtocol) -> UInt32 { FNV1a.hash32(name.utf8) }
 
     /// Formats a method's number for messages, where its name is not known.
     package static func text(ofNumber number: UInt32) -> String {

@@ -33,43 +33,14 @@ package struct KeyFile {
 
     /// Returns the key; nil if there is no such file.
     package func readIfThere() throws(LockstepError) -> [UInt8]? {
-        // Non-blocking, so that opening a pipe does not wait for a writer.
-        let number = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard number >= 0 else {
-            if errno == ENOENT { return nil }
-            throw failed("opened")
-        }
-        let file = Descriptor(owning: number)
-        return try withExtendedLifetime(file) { () throws(LockstepError) in
-            try check(number)
-            var bytes = [UInt8](repeating: 0, count: sizes.upperBound + 1)
-            let count = Glibc.read(number, &bytes, bytes.count)
-            guard count >= 0 else { throw failed("read") }
-            guard sizes.contains(count) else { throw wrongSize }
-            return Array(bytes.prefix(count))
-        }
+        // One byte more than the largest key reveals a file that is too long.
+        guard let bytes = try file.read(upTo: sizes.upperBound + 1) else { return nil }
+        guard sizes.contains(bytes.count) else { throw wrongSize }
+        return bytes
     }
 
-    private func check(_ number: Int32) throws(LockstepError) {
-        var status = stat()
-        guard fstat(number, &status) == 0 else { throw failed("examined") }
-        guard status.st_mode & S_IFMT == S_IFREG else { throw problem("is not a file: name one.") }
-        guard [0, geteuid()].contains(status.st_uid) else {
-            throw problem(
-                """
-                belongs to user \(status.st_uid), but this process runs as user \(geteuid()). Use a key that this user \
-                owns.
-                """
-            )
-        }
-        guard status.st_mode & (S_IRWXG | S_IRWXO) == 0 else {
-            throw problem(
-                """
-                may be read or written by other users. Run `chmod 600 \(path)` or, if the key may have leaked, put \
-                another key there and restart all nodes.
-                """
-            )
-        }
+    private var file: SecurityFile {
+        SecurityFile(title, at: path, remedy: remedy, remedyForLeak: "put another key there and restart all nodes.")
     }
 
     // MARK: - Errors
@@ -80,13 +51,12 @@ package struct KeyFile {
     }
 
     /// Returns the error for a failed system call, with the text of `errno`.
-    func failed(_ what: String) -> LockstepError {
-        problem("cannot be \(what): \(String(cString: strerror(errno))). \(remedy)")
+    func failed(_ verb: String) -> LockstepError {
+        let code = errno
+        return file.failed(verb, code: code)
     }
 
-    package func problem(_ sentence: String) -> LockstepError {
-        LockstepError(.invalidConfiguration, "\(title) \(path) \(sentence)")
-    }
+    package func problem(_ sentence: String) -> LockstepError { file.problem(sentence) }
 
     static let otherWay =
         "Name a folder that this user may write in XDG_STATE_HOME, or give all nodes a key in `NodeConfiguration.key`."

@@ -67,7 +67,7 @@ final class Broker: Sendable {
 
     /// Returns a number below 2³¹ that is the same in every process (FNV-1a).
     static func hash(_ text: String) -> Int {
-        Int(text.utf8.reduce(0x811C_9DC5 as UInt32) { ($0 ^ UInt32($1)) &* 0x0100_0193 } >> 1)
+        Int(FNV1a.hash32(text.utf8) >> 1)
     }
 
     /// Returns the brokers in the order of their numbers. Throws if the list stays empty, so the result has at least one broker.
