@@ -16,8 +16,6 @@ struct Candidacy {
     /// The interval between checks of the members' messages.
     private static let pause = Duration.milliseconds(2)
     private static let looksPerQuestion = 25
-    /// The time between two warnings of a node that is kept out.
-    private static let warningInterval = Duration.seconds(15)
     /// The time after which a node names the members that it does not reach. A dead member is out of the view by then.
     private static let reachTime = Duration.seconds(3)
 
@@ -29,9 +27,8 @@ struct Candidacy {
     func pass(_ probation: Probation, after former: UInt64?, logger: Logger, report: (String?) -> Void) async throws {
         // No update waits for a witness, which is often far away on purpose.
         guard mesh.own.traits.role.hosts else { return }
-        var reported: String?
-        var nextWarning = Int64.min
-        defer { if reported != nil { report(nil) } }
+        var obstacle = Obstacle(logger: logger, firstWarningAt: .min)
+        defer { obstacle.clear(report) }
         while true {
             let reached = reachMembers()
             let witnesses = Set(reached.filter { !$0.traits.role.hosts }.map(\.id))
@@ -42,14 +39,12 @@ struct Candidacy {
                 return
             case .keptOut(let reason):
                 deadline.noteKeptOut()
-                if exchange(&reported, with: reason) != reason { report(reason) }
-                guard now() >= nextWarning else { break }
-                nextWarning = Self.warningInterval.deadline
-                warn(of: reason, logger)
+                if reason != obstacle.reason { obstacle.note(reason, report) }
+                obstacle.warnIfDue()
             case .unknown:
                 break
             }
-            try await rest(keptOut: reported)
+            try await rest(keptOut: obstacle.reason)
         }
     }
 
@@ -93,9 +88,8 @@ struct Candidacy {
     func follow(_ view: MembershipView, as membership: Membership, logger: Logger, report: (String?) -> Void)
         async throws
     {
-        var obstacle: String?
-        var nextWarning = Self.reachTime.deadline
-        defer { if obstacle != nil { report(nil) } }
+        var obstacle = Obstacle(logger: logger, firstWarningAt: Self.reachTime.deadline)
+        defer { obstacle.clear(report) }
         var followed: Set<UInt64> = []
         var asked: Set<UInt64> = []
         var isReady = false
@@ -125,19 +119,17 @@ struct Candidacy {
             if !isReady, current.members.allSatisfy({ followed.contains($0.incarnation) }) {
                 isReady = true
                 membership.tell { $0.machine.noteReady() }
-                if obstacle.take() != nil { report(nil) }
+                obstacle.clear(report)
             }
-            if !isReady, now() >= nextWarning {
-                nextWarning = Self.warningInterval.deadline
-                let reason = describe(unreached: current.members.filter { !followed.contains($0.incarnation) })
-                obstacle = reason
-                report(reason)
-                warn(of: reason, logger)
+            if !isReady, obstacle.isWarningDue {
+                let unreached = current.members.filter { !followed.contains($0.incarnation) }
+                obstacle.note(describe(unreached: unreached), report)
+                obstacle.warnIfDue()
             }
             // Members that have joined meanwhile have to know this node too.
             if asks { ask(current.members.map(\.incarnation)) }
             looks += 1
-            try await rest(keptOut: obstacle)
+            try await rest(keptOut: obstacle.reason)
         }
     }
 
@@ -147,10 +139,6 @@ struct Candidacy {
             This node does not reach \(names), and must reach every member to join. Check the network, the firewall and the \
             MTU between these hosts.
             """
-    }
-
-    private func warn(of reason: String, _ logger: Logger) {
-        logger.warning("the members keep this node out", metadata: ["reason": "\(reason)"])
     }
 
     /// The error for a member that has answered under this node's name, and so lives. A former incarnation that has died answers
@@ -186,5 +174,42 @@ struct Candidacy {
 
     private func ask(_ nodes: [UInt64]) {
         for node in nodes { mesh.send(.whichView, to: node) }
+    }
+}
+
+extension Candidacy {
+    /// The reason why the node cannot join yet. A lasting reason is logged again from time to time.
+    private struct Obstacle {
+        /// The time between two warnings.
+        private static let warningInterval = Duration.seconds(15)
+
+        /// The reason that was reported last; nil if there is none.
+        private(set) var reason: String?
+        private let logger: Logger
+        private var nextWarning: Int64
+
+        init(logger: Logger, firstWarningAt time: Int64) {
+            self.logger = logger
+            nextWarning = time
+        }
+
+        var isWarningDue: Bool { now() >= nextWarning }
+
+        /// Keeps a reason, and reports it.
+        mutating func note(_ reason: String, _ report: (String?) -> Void) {
+            self.reason = reason
+            report(reason)
+        }
+
+        mutating func warnIfDue() {
+            guard let reason, isWarningDue else { return }
+            nextWarning = Self.warningInterval.deadline
+            logger.warning("the members keep this node out", metadata: ["reason": "\(reason)"])
+        }
+
+        /// Reports the end of the obstacle, if a reason was reported.
+        mutating func clear(_ report: (String?) -> Void) {
+            if reason.take() != nil { report(nil) }
+        }
     }
 }
