@@ -379,13 +379,13 @@ package final class ClientLoop: SocketLoop {
         send(.hello(cluster: configuration.cluster, name: configuration.name), on: link)
     }
 
-    package func object(to flaw: ControlFlaw, of link: ClientLink) { close(link, describe(flaw)) }
+    package func object(to flaw: ControlError, of link: ClientLink) { close(link, describe(flaw)) }
 
     package func close(_ link: ClientLink) {
-        close(link, link.connection.socket?.flaw ?? "it is gone, or does not read")
+        close(link, link.connection.socket?.problem ?? "it is gone, or does not read")
     }
 
-    private func describe(_ flaw: ControlFlaw) -> String {
+    private func describe(_ flaw: ControlError) -> String {
         switch flaw {
         case .otherKey:
             self.flaw = LockstepError(
@@ -467,7 +467,7 @@ package final class ClientLoop: SocketLoop {
     private func close(_ link: ClientLink, _ reason: String, isOrderly: Bool = false) {
         guard sockets.remove(link) else { return }
         let isOrderly = isOrderly || hasTakenLeave(link)
-        if let flaw = link.connection.socket?.flaw { self.flaw = LockstepError(.invalidConfiguration, flaw) }
+        if let flaw = link.connection.socket?.problem { self.flaw = LockstepError(.invalidConfiguration, flaw) }
         link.connection.close()
         map.noteFailure(of: link.place)
         logger.debug(

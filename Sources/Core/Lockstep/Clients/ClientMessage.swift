@@ -70,8 +70,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     /// Opens a session with a group, if the client's actor is compatible with the group's. `schema` is the client's,
     /// encoded.
     case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
-    /// Runs an update, once. It is given up after `patience` nanoseconds; the arguments are encoded, and so is the
-    /// tracing context (``CallBaggage``), if any.
+    /// Runs an update, once. `patience` is its timeout in nanoseconds; the label is part of the message. The arguments are
+    /// encoded, and so is the tracing context (``CallBaggage``), if any.
     case update(GroupID, ClientCallID, patience: Int64, method: UInt32, baggage: [UInt8], arguments: [UInt8])
     /// Runs a query, as one member asks another (``MemberCallBytes``).
     case query(MemberCallBytes)

@@ -1,7 +1,7 @@
 import Glibc
 
 /// A defect of a received message.
-package enum ControlFlaw: Error, Equatable {
+package enum ControlError: Error, Equatable {
     /// The message is of another version: nothing after its header can be relied on.
     case otherVersion(UInt16)
     case malformed(String)
@@ -19,7 +19,7 @@ package protocol ControlValue: WireCodable {
 
 extension ControlValue {
     /// Reads untrusted bytes, of which the first `headerSize` are skipped.
-    package init(checking bytes: [UInt8], headerSize: Int = 0) throws(ControlFlaw) {
+    package init(checking bytes: [UInt8], headerSize: Int = 0) throws(ControlError) {
         let value: Self?
         do {
             value = try bytes.dropFirst(headerSize).withUnsafeBytes { bytes in

@@ -19,44 +19,45 @@ package struct CallCheck: Sendable {
     /// Returns the reason why a call cannot run, as a sentence without its subject; nil if the call can run.
     ///
     /// - Parameter arguments: Nil if the arguments are not at hand.
-    package func flaw(ofCalling number: UInt32, with arguments: UnsafeRawBufferPointer?) -> String? {
+    package func problem(ofCalling number: UInt32, with arguments: UnsafeRawBufferPointer?) -> String? {
         guard let method = methods[number] else { return "lacks the method \(quotedName(of: number))" }
         if changed.contains(number) { return "has changed a default value of \(quotedName(of: number))" }
         guard let arguments else { return nil }
         do {
             try method.parameters.check(arguments)
-            return try flaw(ofCallsInside: arguments, of: method)
+            return try problem(ofCallsInside: arguments, of: method)
         } catch {
             return "cannot decode the arguments (\(error)) of \(quotedName(of: number))"
         }
     }
 
-    /// Returns the first flaw of the calls that a message between shards carries.
-    package func flaw(ofCallsInside arguments: UnsafeRawBufferPointer, of method: ActorSchema.Method) throws -> String?
+    /// Returns the first problem of the calls that a message between shards carries.
+    package func problem(ofCallsInside arguments: UnsafeRawBufferPointer, of method: ActorSchema.Method) throws
+        -> String?
     {
-        try method.parameters.innerCalls?(arguments).lazy.compactMap { flaw(ofKept: $0.method, $0.arguments) }.first
+        try method.parameters.innerCalls?(arguments).lazy.compactMap { problem(ofKept: $0.method, $0.arguments) }.first
     }
 
     /// Throws ``LockstepError/Code/schemaMismatch`` if a call in a state cannot run.
     ///
     /// - Parameter work: The kind of the call, such as "a pending timer".
     package func require(_ number: UInt32, _ arguments: [UInt8], of work: @autoclosure () -> String) throws {
-        if let flaw = flaw(ofKept: number, arguments) { throw refusal(of: work(), because: flaw) }
+        if let problem = problem(ofKept: number, arguments) { throw refusal(of: work(), because: problem) }
     }
 
-    package func refusal(of work: String, because flaw: String) -> LockstepError {
+    package func refusal(of work: String, because problem: String) -> LockstepError {
         LockstepError(
             .schemaMismatch,
             """
-            This release cannot run \(work): \(schema.type) \(flaw). Run a release that can until that work is done; for a \
+            This release cannot run \(work): \(schema.type) \(problem). Run a release that can until that work is done; for a \
             durable group, then call `group.takeSnapshot()` on each member.
             """)
     }
 
-    private func flaw(ofKept number: UInt32, _ arguments: [UInt8]) -> String? {
+    private func problem(ofKept number: UInt32, _ arguments: [UInt8]) -> String? {
         // A query that cannot run fails its caller, and loses nothing.
         guard others[number]?.kind != .query else { return nil }
-        return arguments.withUnsafeBytes { flaw(ofCalling: number, with: $0) }
+        return arguments.withUnsafeBytes { problem(ofCalling: number, with: $0) }
     }
 
     private func quotedName(of number: UInt32) -> String {

@@ -8,7 +8,7 @@ package struct LogRelay: LogHandler {
     /// The most lines that wait for a slow handler. Further lines are dropped and counted.
     private static let linesMax = 4096
     /// The longest time that ``flush()`` waits.
-    private static let patience = Duration.seconds(1)
+    private static let flushTimeout = Duration.seconds(1)
 
     private var target: Logger
     private let line = Line()
@@ -50,7 +50,7 @@ package struct LogRelay: LogHandler {
         let end = PendingReply(onCancel: .ends)
         line.queue.async { end.succeed(()) }
         let alarm = Task {
-            try await sleep(for: Self.patience)
+            try await sleep(for: Self.flushTimeout)
             end.succeed(())
         }
         // Only a cancellation throws, and the lines are still written then.

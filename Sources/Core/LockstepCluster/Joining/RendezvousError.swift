@@ -14,8 +14,8 @@ package enum RendezvousError: Error {
     case otherKey(detail: String)
     /// A seed and this node cannot trust each other.
     case untrusted(detail: String)
-    /// Not all nodes came before the deadline; `flaw` is the problem to fix, if known.
-    case timedOut(present: [String], expected: Int, flaw: String? = nil)
+    /// Not all nodes came before the deadline; `problem` says what to fix, if known.
+    case timedOut(present: [String], expected: Int, problem: String? = nil)
     /// The name in `listen` does not resolve to an address of this host, but may do so later.
     case unresolved(detail: String)
     /// A system call failed.
@@ -35,14 +35,14 @@ extension RendezvousError: CustomStringConvertible {
         case .versionMismatch(let ours, let theirs):
             "This process speaks version \(ours) of the rendezvous and the cluster speaks version \(theirs): "
                 + "run the same version of Lockstep on all nodes."
-        case .timedOut(let present, let expected, let flaw):
+        case .timedOut(let present, let expected, let problem):
             (present.count < expected
                 ? "Only \(present.count) of \(expected) nodes were here at the deadline (\(listed(present))): "
                     + "start the missing ones, expect fewer, or allow more time."
                 : "These nodes were here at the deadline, but the first view was not complete: \(listed(present)). "
                     + "Allow more time if all had to connect with all the others on a busy host. If there are seeds, more "
                     + "than half of them must be among these, so that no second cluster can begin: start the missing ones.")
-                + (flaw.map { " \($0)" } ?? "")
+                + (problem.map { " \($0)" } ?? "")
         case .system(let call, let errno):
             "\(call) failed: \(String(cString: strerror(errno))) (errno \(errno)): "
                 + "check the limits on open files, threads and memory of this process."

@@ -21,7 +21,7 @@ package enum PlacementPlan: Codable, Sendable, Hashable {
     package var isCustom: Bool { if case .custom = self { true } else { false } }
 
     /// The reason why the plan is invalid; nil if it is valid.
-    var flaw: String? {
+    var problem: String? {
         switch self {
         case .everyone(let least):
             least > 0 ? nil : "A placement needs at least 1 replica, not \(least)."

@@ -79,7 +79,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     public var description: String { plan.description }
 
     package func check() throws(LockstepError) {
-        if let flaw = plan.flaw { throw LockstepError(.invalidConfiguration, flaw) }
+        if let problem = plan.problem { throw LockstepError(.invalidConfiguration, problem) }
     }
 }
 

@@ -13,7 +13,7 @@ extension MemberRecord {
 
     /// The node, as it introduced itself.
     package var node: MeshNode {
-        get throws(ControlFlaw) {
+        get throws(ControlError) {
             let node = try MeshNode(checking: info)
             guard node.incarnation == incarnation else { throw .malformed("it is the introduction of another node") }
             return node
@@ -23,7 +23,7 @@ extension MemberRecord {
 
 extension View {
     /// The view as its users see it.
-    package init(_ view: MembershipView, me: MemberRecord, change: Change? = nil) throws(ControlFlaw) {
+    package init(_ view: MembershipView, me: MemberRecord, change: Change? = nil) throws(ControlError) {
         var members: [Member] = []
         for (rank, member) in view.members.enumerated() { members.append(try Member(member, rank: rank)) }
         guard let rank = view.rank(of: me) else { preconditionFailure("a node must be a member of its view") }
@@ -32,7 +32,7 @@ extension View {
 }
 
 extension View.Member {
-    init(_ record: MemberRecord, rank: Int) throws(ControlFlaw) {
+    init(_ record: MemberRecord, rank: Int) throws(ControlError) {
         self.init(try record.node, rank: rank, peer: record.peer)
     }
 }

@@ -42,9 +42,9 @@ package struct Handshake {
 
     /// Takes the other's next message, and returns the reply, if any.
     ///
-    /// - Throws: `ControlFlaw.otherKey` if the two keys differ, and `ControlFlaw.malformed` for a message that is
+    /// - Throws: `ControlError.otherKey` if the two keys differ, and `ControlError.malformed` for a message that is
     ///   out of turn.
-    mutating func take(_ message: HandshakeMessage) throws(ControlFlaw) -> HandshakeMessage? {
+    mutating func take(_ message: HandshakeMessage) throws(ControlError) -> HandshakeMessage? {
         switch (role, message, other) {
         case (.called, .greeting(let nonce), nil):
             other = nonce
@@ -67,7 +67,7 @@ package struct Handshake {
         key.code(of: signed(by: signer))
     }
 
-    private mutating func check(_ proof: [UInt8], of signer: Role) throws(ControlFlaw) {
+    private mutating func check(_ proof: [UInt8], of signer: Role) throws(ControlError) {
         guard key.isValid(proof, of: signed(by: signer)) else { throw .otherKey }
         isProven = true
     }

@@ -32,7 +32,7 @@ extension MeshLoop {
         }
     }
 
-    func receive(_ message: MeshMessage, from link: MeshConnection, as branch: MeshBranch) throws(ControlFlaw) {
+    func receive(_ message: MeshMessage, from link: MeshConnection, as branch: MeshBranch) throws(ControlError) {
         switch (message, branch.trunk) {
         case (.branch(let node), nil):
             let caller = connections.first { $0.node?.id == node && $0.called == nil }
@@ -57,7 +57,7 @@ extension MeshLoop {
     }
 
     /// Makes the memory of a caller that has chosen TCP.
-    private func prepare(_ caller: MeshConnection) throws(ControlFlaw) {
+    private func prepare(_ caller: MeshConnection) throws(ControlError) {
         guard let node = caller.node, let network = plan.network, !caller.isWhole, !(caller.memory is any StreamMemory)
         else {
             return

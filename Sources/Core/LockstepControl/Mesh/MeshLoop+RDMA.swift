@@ -40,7 +40,7 @@ extension MeshLoop {
     }
 
     /// Connects with the queue pairs that the other side offers.
-    func take(_ offer: [UInt8], of node: MeshNode, over link: MeshConnection) throws(ControlFlaw) {
+    func take(_ offer: [UInt8], of node: MeshNode, over link: MeshConnection) throws(ControlError) {
         guard plan.network?.rdma.device != nil else {
             throw .malformed("it offers RDMA to a node that has asked for none")
         }
@@ -149,7 +149,7 @@ extension MeshLoop {
     }
 
     /// Goes on after the other node has tested its path to this node.
-    func noteProbeArrived(of node: MeshNode, over link: MeshConnection) throws(ControlFlaw) {
+    func noteProbeArrived(of node: MeshNode, over link: MeshConnection) throws(ControlError) {
         guard case .awaitingProbe = link.rdma else { throw .outOfTurn }
         guard link.called != nil else { return beginProbe(on: link) }
         advance(link, to: .ended)

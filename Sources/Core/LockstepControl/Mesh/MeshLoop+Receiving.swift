@@ -2,7 +2,7 @@ import CLockstep
 import LockstepFabric
 
 extension MeshLoop {
-    func receive(_ message: MeshMessage, _ descriptor: Descriptor?, from link: MeshConnection) throws(ControlFlaw) {
+    func receive(_ message: MeshMessage, _ descriptor: Descriptor?, from link: MeshConnection) throws(ControlError) {
         if let branch = link.branch { return try receive(message, from: link, as: branch) }
         switch (message, link.node) {
         case (.reject(let code, let sentence), nil):
@@ -42,10 +42,10 @@ extension MeshLoop {
         }
     }
 
-    func object(to flaw: ControlFlaw, of link: MeshConnection) {
+    func object(to error: ControlError, of link: MeshConnection) {
         // The proof names the called incarnation. Between hosts, a process that has restarted answers at the same port.
-        if flaw == .otherKey, link.connection.socket?.isOnOneHost == false { return close(link) }
-        guard flaw == .otherKey, let called = link.called else { return reject(link, for: flaw) }
+        if error == .otherKey, link.connection.socket?.isOnOneHost == false { return close(link) }
+        guard error == .otherKey, let called = link.called else { return reject(link, for: error) }
         drop(link)
         plan.handler(
             .failed(called, .refused(RendezvousError.otherKey(in: plan.cluster, than: link.connection.process))))
@@ -55,7 +55,7 @@ extension MeshLoop {
 
     private func meet(
         _ hello: MeshNode, of cluster: String, _ region: Descriptor?, over link: MeshConnection
-    ) throws(ControlFlaw) {
+    ) throws(ControlError) {
         guard (region != nil) == link.connection.socket?.isOnOneHost else {
             throw .malformed("its hello came without memory")
         }

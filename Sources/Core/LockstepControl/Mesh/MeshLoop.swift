@@ -184,7 +184,7 @@ extension MeshLoop {
         if let node = link.node, link.isWhole {
             plan.handler(.disconnected(node.id, link.ending))
         } else if let called = link.called {
-            plan.handler(.failed(called, socket.flaw.map { .refused($0) } ?? .unreachable))
+            plan.handler(.failed(called, socket.problem.map { .refused($0) } ?? .unreachable))
         } else if let trunk = link.branch?.trunk, !trunk.isWhole {
             close(trunk)
         }

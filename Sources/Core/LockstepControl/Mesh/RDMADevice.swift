@@ -125,7 +125,7 @@ extension RDMAUse {
             do throws(FabricError) {
                 let choice = try RDMAChoice(among: ports, reachedAt: host, settings: settings)
                 try Self.checkRoom(for: configuration, within: settings.lockedBytesMax)
-                if let flaw = VerbsLibrary.flaw { throw flaw }
+                if let error = VerbsLibrary.loadError { throw error }
                 self = .preferred(RDMADevice(choice, own: own, settings: settings, logger: logger))
             } catch {
                 logger.warning("RDMA is not used", metadata: ["because": "\(error)"])

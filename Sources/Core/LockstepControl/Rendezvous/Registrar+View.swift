@@ -4,7 +4,7 @@ import Glibc
 extension Registrar {
     func receive(
         _ message: RendezvousMessage, _ region: Descriptor?, from link: RegistrarConnection
-    ) throws(ControlFlaw) {
+    ) throws(ControlError) {
         switch message {
         case .hello(let hello):
             guard link.hello == nil else { throw .malformed("it says hello twice") }
@@ -108,13 +108,13 @@ extension Registrar {
     /// Chooses the members: the registrar's own node, and then the others in order of arrival.
     func proposeIfComplete() {
         let waiting = candidates
-        let formerEnd = patienceEnd.take()
+        let formerEnd = gatheringDeadline.take()
         guard let expected, let own = waiting.first(where: isHost) else { return }
         if waiting.count < expected {
             guard waiting.compactMap(\.hello).mayRestart else { return }
             let now = lockstep_monotonic_ns()
             let end = formerEnd ?? now + min(host.period, (host.deadline - now) / 4)
-            guard now >= end else { return patienceEnd = end }
+            guard now >= end else { return gatheringDeadline = end }
         }
         let chosen = [own] + waiting.filter { $0 !== own }.prefix(expected - 1)
         let nodes = chosen.compactMap(\.node).inRankOrder

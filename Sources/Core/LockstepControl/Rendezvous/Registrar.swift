@@ -52,7 +52,7 @@ final class Registrar: SocketLoop {
     var attempt: UInt64 = 0
     var isPresenceNews = false
     /// The time at which the first view is proposed with fewer nodes than expected; nil unless those present are enough.
-    var patienceEnd: Int64?
+    var gatheringDeadline: Int64?
     /// The closed connections that the other nodes have not been told of.
     private var departures: [RegistrarConnection] = []
     /// The turns that remain after the order to stop, in which earlier messages are still answered.
@@ -69,7 +69,7 @@ final class Registrar: SocketLoop {
     /// The listening socket, which members hand each other to keep the address taken.
     var address: Descriptor? { (sockets.listeners.first as? LocalListener)?.descriptor }
 
-    var deadline: Int64? { turnsLeft == nil ? patienceEnd : 0 }
+    var deadline: Int64? { turnsLeft == nil ? gatheringDeadline : 0 }
 
     func accept(_ incoming: IncomingSocket) {
         admit(RegistrarConnection(incoming.socket, to: host), limit: ControlLimit.connectionsMax)
@@ -85,7 +85,7 @@ final class Registrar: SocketLoop {
         switch order {
         case .answer(let cluster):
             phase = .running(cluster)
-            patienceEnd = nil
+            gatheringDeadline = nil
         case .stop: turnsLeft = 16
         }
     }

@@ -7,9 +7,9 @@ extension RendezvousClient {
         while true {
             let news = seeds.news
             if let progress = news.progress { report(progress) }
-            flaw = news.flaw.map { "\($0)" }
+            problem = news.error.map { "\($0)" }
             if let event = news.outcome { return try outcome(of: event, seeds) }
-            if news.isRefused, let error = news.flaw { throw error }
+            if news.isRefused, let error = news.error { throw error }
             try checkOrders()
             if case .invited(let id, let members, _) = news.stage {
                 // The members of higher rank call this node.
@@ -34,9 +34,9 @@ extension RendezvousClient {
             return .founded(rank: members.firstIndex { $0.id == request.incarnation } ?? 0, members: members)
         case .found(let cluster):
             // A host that has vanished in silence is still in the list, and a call to it takes seconds to fail.
-            let patience = now() + request.period
+            let deadlineForOthers = now() + request.period
             let reached = try connect(to: cluster.members) { hasOne in
-                hasOne && now() >= patience || seeds.news.isAbandoned
+                hasOne && now() >= deadlineForOthers || seeds.news.isAbandoned
             }
             guard reached else { throw Rendezvous.TryAgain() }
             return .candidate(view: cluster.view, members: cluster.members)

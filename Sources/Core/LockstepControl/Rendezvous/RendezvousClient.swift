@@ -22,7 +22,7 @@ final class RendezvousClient {
     var proposal: Proposal?
     var progress: JoinProgress?
     /// A problem that must be fixed before this node can talk to a seed.
-    var flaw: String?
+    var problem: String?
 
     init(
         _ request: RendezvousRequest, _ control: RendezvousControl, _ mesh: Mesh, _ address: ClusterAddress,
@@ -107,10 +107,10 @@ extension RendezvousClient {
             let progress = progress ?? request.progressAlone
             let refusal = request.founding.isAllowed ? nil : Founding.refusal
             // A node that has refused the connection may have ended for that reason, and is then missing too.
-            let advice = control.refusals + progress.advice + [flaw, refusal].compactMap(\.self)
+            let advice = control.refusals + progress.advice + [problem, refusal].compactMap(\.self)
             throw RendezvousError.timedOut(
                 present: progress.present, expected: request.expected,
-                flaw: advice.isEmpty ? nil : advice.joined(separator: " "))
+                problem: advice.isEmpty ? nil : advice.joined(separator: " "))
         }
     }
 

@@ -7,7 +7,7 @@ package final class SeedCalls: Sendable {
         var stage = DiscoveryStage.searching(isQuiet: false, canGather: false, present: [])
         var progress: JoinProgress?
         /// The reason why some seed and this node cannot talk.
-        var flaw: RendezvousError?
+        var error: RendezvousError?
         /// True if too many seeds have such a reason for this node to join.
         var isRefused = false
         /// The event that has ended the search.

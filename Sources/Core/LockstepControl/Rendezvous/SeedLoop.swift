@@ -39,7 +39,7 @@ package final class SeedLoop: SocketLoop {
     private var news = SeedCalls.News()
     private var connected: Set<UInt64> = []
     /// The reason why a seed and this node cannot talk, for each seed whose last call has ended that way.
-    private var flaws: [NodeAddress: RendezvousError] = [:]
+    private var errors: [NodeAddress: RendezvousError] = [:]
     private var nextTick: Int64 = 0
     private var ticks = 0
 
@@ -102,7 +102,7 @@ package final class SeedLoop: SocketLoop {
         news.steadyContacts = discovery.steadyContacts
         if discovery.stage.isSearching {
             news.progress = discovery.progress
-            news.flaw = network.others.lazy.compactMap { self.flaws[$0] }.first
+            news.error = network.others.lazy.compactMap { self.errors[$0] }.first
             news.isRefused = isRefused
         }
         if let event { news.note(event) }
@@ -112,8 +112,8 @@ package final class SeedLoop: SocketLoop {
     /// True if so many seeds refuse this node that the fault must be its own. Of two seeds that refuse each other, the
     /// first goes on waiting.
     private var isRefused: Bool {
-        network.seeds.count - flaws.count < NodeConfiguration.quorum(of: network.seeds)
-            && (flaws.count > 1 || network.seeds.first != network.endpoint.address)
+        network.seeds.count - errors.count < NodeConfiguration.quorum(of: network.seeds)
+            && (errors.count > 1 || network.seeds.first != network.endpoint.address)
     }
 
     // MARK: - Connections
@@ -140,7 +140,7 @@ package final class SeedLoop: SocketLoop {
     }
 
     package func receive(_ message: RendezvousMessage, _ descriptor: Descriptor?, from link: SeedConnection)
-        throws(ControlFlaw)
+        throws(ControlError)
     {
         switch (message, link.hello) {
         case (.hello(let hello), nil):
@@ -149,7 +149,7 @@ package final class SeedLoop: SocketLoop {
             }
             link.hello = hello
             guard let seed = link.seed else { return introduce(on: link) }
-            flaws[seed] = nil
+            errors[seed] = nil
             // Only now, so that the seed is never without a connection.
             for rival in sockets.links where rival.seed == seed && rival !== link { close(rival) }
         case (.presence(let presence), let hello?):
@@ -164,11 +164,12 @@ package final class SeedLoop: SocketLoop {
         }
     }
 
-    package func object(to flaw: ControlFlaw, of link: SeedConnection) {
-        guard let seed = link.seed else { return reject(link, for: flaw) }
-        switch flaw {
-        case .malformed(let flaw):
-            close(link, because: .rejected("The seed \(seed) has sent a message that this node cannot read: \(flaw)."))
+    package func object(to error: ControlError, of link: SeedConnection) {
+        guard let seed = link.seed else { return reject(link, for: error) }
+        switch error {
+        case .malformed(let reason):
+            close(
+                link, because: .rejected("The seed \(seed) has sent a message that this node cannot read: \(reason)."))
         case .otherVersion(let theirs):
             close(link, because: .versionMismatch(ours: Int(ControlLimit.wireVersion), theirs: Int(theirs)))
         case .otherKey:
@@ -181,16 +182,16 @@ package final class SeedLoop: SocketLoop {
     }
 
     package func close(_ link: SeedConnection) {
-        close(link, because: link.connection.socket?.flaw.map { .untrusted(detail: $0) })
+        close(link, because: link.connection.socket?.problem.map { .untrusted(detail: $0) })
     }
 
-    private func close(_ link: SeedConnection, because flaw: RendezvousError?) {
+    private func close(_ link: SeedConnection, because error: RendezvousError?) {
         guard sockets.remove(link) else { return }
         // A call to a silent host would keep its descriptor for seconds.
-        if link.seed != nil, flaw == nil { (link.connection.socket as? any StreamSocket)?.abort() }
+        if link.seed != nil, error == nil { (link.connection.socket as? any StreamSocket)?.abort() }
         link.connection.close()
-        if let seed = link.seed, let flaw, flaws.updateValue(flaw, forKey: seed) == nil {
-            request.logger.warning("a seed cannot be used", metadata: ["seed": "\(seed)", "reason": "\(flaw)"])
+        if let seed = link.seed, let error, errors.updateValue(error, forKey: seed) == nil {
+            request.logger.warning("a seed cannot be used", metadata: ["seed": "\(seed)", "reason": "\(error)"])
         }
         guard let node = link.hello?.node.id, !sockets.links.contains(where: { $0.hello?.node.id == node }) else {
             return

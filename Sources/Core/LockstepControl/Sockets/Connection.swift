@@ -12,8 +12,8 @@ package final class Connection<Message: ControlMessage> {
         case proven
         /// A message of a peer that has proved the key, or a rejection.
         case message(Message, Descriptor?)
-        /// The peer has gone, or has sent a message with a flaw.
-        case end(ControlFlaw?)
+        /// The peer has gone, or has sent an invalid message.
+        case end(ControlError?)
     }
 
     /// An encoded message, with its header.
@@ -142,7 +142,7 @@ extension Connection {
         }
     }
 
-    private func decode(_ part: [UInt8], _ descriptors: [Descriptor]) throws(ControlFlaw) -> Arrival? {
+    private func decode(_ part: [UInt8], _ descriptors: [Descriptor]) throws(ControlError) -> Arrival? {
         guard descriptors.count <= 1 else { throw .malformed("it came with \(descriptors.count) descriptors") }
         heardAt = lockstep_monotonic_ns()
         guard let bytes = try join(part) else { return nil }
@@ -152,7 +152,7 @@ extension Connection {
         return .message(message, descriptors.first)
     }
 
-    private func answer(_ step: HandshakeMessage) throws(ControlFlaw) -> Arrival? {
+    private func answer(_ step: HandshakeMessage) throws(ControlError) -> Arrival? {
         do {
             if let reply = try handshake.take(step) { _ = send(.handshake(reply)) }
         } catch {
@@ -163,7 +163,7 @@ extension Connection {
     }
 
     /// Returns the message that a part completes; nil if more parts follow.
-    private func join(_ part: [UInt8]) throws(ControlFlaw) -> [UInt8]? {
+    private func join(_ part: [UInt8]) throws(ControlError) -> [UInt8]? {
         // Only full parts of a proven peer are kept, so that neither memory nor the thread can be held cheaply.
         let isFull = part.count == ControlHeader.size + ControlLimit.payloadBytesMax
         let continues = isFull && handshake.isProven && part.starts(with: ControlHeader.continued)

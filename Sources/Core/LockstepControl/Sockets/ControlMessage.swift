@@ -8,7 +8,7 @@ package protocol ControlMessage: ControlValue {
     /// The most bytes that may wait for a peer that does not read.
     static var waitingBytesMax: Int { get }
 
-    init(decoding bytes: [UInt8]) throws(ControlFlaw)
+    init(decoding bytes: [UInt8]) throws(ControlError)
 
     var handshakeStep: HandshakeMessage? { get }
     var isRejection: Bool { get }
@@ -21,7 +21,7 @@ extension ControlMessage {
     package var lane: UInt64 { 0 }
 
     /// Reads untrusted bytes that begin with a ``ControlHeader``.
-    package init(decoding bytes: [UInt8]) throws(ControlFlaw) {
+    package init(decoding bytes: [UInt8]) throws(ControlError) {
         try ControlHeader.check(bytes)
         try self.init(checking: bytes, headerSize: ControlHeader.size)
     }
@@ -44,7 +44,7 @@ enum ControlHeader {
     private static let version = withUnsafeBytes(of: ControlLimit.wireVersion.littleEndian) { [UInt8]($0) }
 
     /// Throws unless the bytes begin with ``last``.
-    static func check(_ bytes: [UInt8]) throws(ControlFlaw) {
+    static func check(_ bytes: [UInt8]) throws(ControlError) {
         if bytes.starts(with: last) { return }
         guard bytes.count >= size else { throw .malformed("it ends too early") }
         guard bytes.starts(with: last.prefix(4)) else { throw .malformed("it is not from Lockstep") }

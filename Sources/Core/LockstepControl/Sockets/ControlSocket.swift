@@ -24,13 +24,13 @@ package protocol ControlSocket {
     func mayBe(_ node: String) -> Bool
 
     /// The reason why the connection has ended, if it is a problem that must be fixed.
-    var flaw: String? { get }
+    var problem: String? { get }
 }
 
 extension ControlSocket {
     package func mayBe(_ node: String) -> Bool { true }
 
-    package var flaw: String? { nil }
+    package var problem: String? { nil }
 }
 
 /// The result of an attempt to receive.

@@ -23,11 +23,11 @@ package protocol SocketLoop: AnyObject {
     func accept(_ incoming: IncomingSocket)
     /// Sends the first message to a called peer that has proved the key.
     func introduce(on link: Link)
-    func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlFlaw)
+    func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlError)
     /// Sends held-back messages on a connection that may have room again.
     func resumeSending(on link: Link)
     /// Ends a connection whose peer has broken a rule.
-    func object(to flaw: ControlFlaw, of link: Link)
+    func object(to error: ControlError, of link: Link)
     /// Removes a connection from ``sockets`` and closes it. A second call does nothing.
     func close(_ link: Link)
     func follow(_ order: Order)
@@ -41,7 +41,7 @@ extension SocketLoop {
     package func accept(_ incoming: IncomingSocket) {}
     package func introduce(on link: Link) {}
     package func resumeSending(on link: Link) {}
-    package func object(to flaw: ControlFlaw, of link: Link) { reject(link, for: flaw) }
+    package func object(to error: ControlError, of link: Link) { reject(link, for: error) }
     func finishTurn() {}
 
     // MARK: - Turning
@@ -89,7 +89,7 @@ extension SocketLoop {
         case .nothing: return false
         case .proven: introduce(on: link)
         case .end(nil): close(link)
-        case .end(let flaw?): object(to: flaw, of: link)
+        case .end(let error?): object(to: error, of: link)
         case .message(let message, let descriptor):
             do { try receive(message, descriptor, from: link) } catch { object(to: error, of: link) }
         }
@@ -148,15 +148,15 @@ extension SocketLoop {
         close(link)
     }
 
-    func reject(_ link: Link, for flaw: ControlFlaw) {
+    func reject(_ link: Link, for error: ControlError) {
         let owner = sockets.owner
-        let mend = "Run the same version of Lockstep in all processes."
-        switch flaw {
-        case .malformed(let flaw):
-            reject(link, .malformed, "\(owner) cannot read a message of this process: \(flaw). \(mend)")
+        let remedy = "Run the same version of Lockstep in all processes."
+        switch error {
+        case .malformed(let reason):
+            reject(link, .malformed, "\(owner) cannot read a message of this process: \(reason). \(remedy)")
         case .otherVersion(let theirs):
             let ours = ControlLimit.wireVersion
-            reject(link, .version, "\(owner) speaks version \(ours) and this process version \(theirs). \(mend)")
+            reject(link, .version, "\(owner) speaks version \(ours) and this process version \(theirs). \(remedy)")
         case .otherKey:
             reject(link, .otherKey, "\(owner) and this process have different keys: give both the same key.")
         }

@@ -19,7 +19,7 @@ package enum NodeOrder: Codable, Sendable {
     case keep(group: String, member: String)
 
     /// The time that both ends have for an order and its answer.
-    package static let patience = Duration.seconds(5)
+    package static let timeout = Duration.seconds(5)
     /// The pause between two attempts to read a connection.
     private static let pause = Duration.milliseconds(5)
 
@@ -48,7 +48,7 @@ package enum NodeOrder: Codable, Sendable {
     }
 
     private static func receive(from socket: LocalSocket) async -> [UInt8]? {
-        let deadline = patience.deadline
+        let deadline = timeout.deadline
         while true {
             switch socket.receive() {
             case .message(let bytes, _): return bytes

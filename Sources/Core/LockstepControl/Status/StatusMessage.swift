@@ -7,11 +7,11 @@ package enum StatusMessage {
     private static let partSize = 1 << 14
     /// The maximum size of a status, in bytes.
     private static let sizeMax = 1 << 26
-    private static let patience = Duration.seconds(5)
+    private static let timeout = Duration.seconds(5)
 
     /// Sends the bytes, waiting a limited time for a slow reader.
     package static func send(_ bytes: [UInt8], to socket: LocalSocket) async {
-        let deadline = patience.deadline
+        let deadline = timeout.deadline
         var rest = bytes[...]
         while !rest.isEmpty {
             let result = socket.send(Array(rest.prefix(partSize)))
@@ -49,7 +49,7 @@ package enum StatusMessage {
 
     /// Sends a question, if there is one, and receives all that comes until the connection ends; empty if it does not end in time.
     package static func ask(_ question: [UInt8] = [], at address: String) -> [UInt8] {
-        let deadline = patience.deadline
+        let deadline = timeout.deadline
         guard case .success(let socket) = LocalSocket.connect(to: address),
             question.isEmpty || socket.send(question) == 0
         else { return [] }

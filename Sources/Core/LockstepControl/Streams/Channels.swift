@@ -170,7 +170,7 @@ package final class Channels: SocketLoop {
 
     package func introduce(on link: Link) { events.append((link.connection.number, .opened)) }
 
-    package func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlFlaw) {
+    package func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlError) {
         switch message {
         case .data(let bytes):
             link.plainSocket = link.plainSocket ?? link.connection.socket as? LocalSocket
@@ -182,7 +182,7 @@ package final class Channels: SocketLoop {
 
     package func close(_ link: Link) {
         guard sockets.remove(link) else { return }
-        events.append((link.connection.number, .closed(link.rejection ?? link.connection.socket?.flaw)))
+        events.append((link.connection.number, .closed(link.rejection ?? link.connection.socket?.problem)))
         link.plainSocket = nil
         link.connection.close()
     }
@@ -196,7 +196,7 @@ extension Channels.Message: ControlMessage {
     package static let bytesMax = Channels.messageBytesMax + ControlLimit.messageBytesMax
     package static let waitingBytesMax = bytesMax
 
-    package init(decoding bytes: [UInt8]) throws(ControlFlaw) {
+    package init(decoding bytes: [UInt8]) throws(ControlError) {
         if bytes.first == Channels.plainMark {
             self = .data(bytes)
         } else {

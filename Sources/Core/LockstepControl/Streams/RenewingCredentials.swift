@@ -15,7 +15,7 @@ package final class RenewingCredentials: StreamCredentials {
         var used: [FileVersion?]
         var seen: [FileVersion?]
         /// The last error that was logged.
-        var flaw: String?
+        var lastError: String?
         var isLooking = false
     }
 
@@ -62,18 +62,18 @@ package final class RenewingCredentials: StreamCredentials {
             state.withLock {
                 $0.credentials = credentials
                 $0.used = versions
-                $0.flaw = nil
+                $0.lastError = nil
             }
             logger.notice(
                 "new connections use the renewed certificate files",
                 metadata: ["valid until": "\(utcText(credentials.validUntil))"])
         } catch {
             // The next look tries again: a certificate may not be valid yet.
-            let flaw = error.message
-            guard state.withLock({ exchange(&$0.flaw, with: flaw) }) != flaw else { return }
+            let reason = error.message
+            guard state.withLock({ exchange(&$0.lastError, with: reason) }) != reason else { return }
             logger.warning(
                 "the changed certificate files cannot be used, so the former ones stay in use",
-                metadata: ["reason": "\(flaw)"])
+                metadata: ["reason": "\(reason)"])
         }
     }
 }

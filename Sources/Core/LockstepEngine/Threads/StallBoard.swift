@@ -40,7 +40,7 @@ package enum StallVerdict {
 
     /// A canary runs an update before the others, so their times prove nothing. It gives up after this many stall
     /// timeouts, and the others go on without the update.
-    private static let canaryPatience = 6
+    private static let canaryStallTimeouts = 6
     /// The factor by which a member may take longer than another replica.
     static let slowness = 3
 
@@ -60,7 +60,7 @@ package enum StallVerdict {
             self = .stays
             return
         }
-        let patience = isAhead ? limit * Self.canaryPatience : limit + slowest * Self.slowness
-        self = duration >= patience ? .leaves : .stays
+        let timeout = isAhead ? limit * Self.canaryStallTimeouts : limit + slowest * Self.slowness
+        self = duration >= timeout ? .leaves : .stays
     }
 }

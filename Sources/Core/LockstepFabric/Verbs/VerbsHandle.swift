@@ -34,7 +34,7 @@ final class VerbsHandle: @unchecked Sendable {
 extension VerbsHandle {
     /// An opened device.
     static func device(_ name: String) throws(FabricError) -> VerbsHandle {
-        if let flaw = VerbsLibrary.flaw { throw flaw }
+        if let error = VerbsLibrary.loadError { throw error }
         return try made(
             "The RDMA device \(name) cannot be opened",
             mend:

@@ -4,7 +4,7 @@ import Glibc
 /// libibverbs, which is opened at run time.
 package enum VerbsLibrary {
     /// The reason why RDMA cannot be used; nil if it can.
-    package static var flaw: FabricError? {
+    package static var loadError: FabricError? {
         switch lockstep_verbs_load() {
         case 0: nil
         case -ENOTSUP:

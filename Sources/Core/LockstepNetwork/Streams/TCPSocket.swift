@@ -26,7 +26,7 @@ final class TCPSocket: StreamSocket {
         var wantsRoom = false
         var isTooLong = false
         var isClosed = false
-        var flaw: String?
+        var problem: String?
         /// The names that the other side has shown a certificate for; nil if it has shown none.
         var names: Set<String>?
         /// The closure that takes the connection over from this socket.
@@ -53,7 +53,7 @@ final class TCPSocket: StreamSocket {
 
     func mayBe(_ node: String) -> Bool { state.withLock { $0.names?.contains(node) ?? true } }
 
-    var flaw: String? { state.withLock(\.flaw) }
+    var problem: String? { state.withLock(\.problem) }
 
     var unreadBytes: Int { state.withLock(\.inboxBytes) }
 
@@ -188,13 +188,13 @@ final class TCPSocket: StreamSocket {
 
     /// Records that the connection has ended.
     ///
-    /// - Parameter flaw: The description of a problem that an operator must fix.
-    func end(isTooLong: Bool = false, because flaw: String? = nil) {
+    /// - Parameter problem: The description of a problem that an operator must fix.
+    func end(isTooLong: Bool = false, because problem: String? = nil) {
         state.withLock { state in
             guard !state.isClosed else { return }
             state.isClosed = true
             state.isTooLong = isTooLong
-            state.flaw = flaw
+            state.problem = problem
             state.outbox = ByteBuffer()
             wake.wake()
         }

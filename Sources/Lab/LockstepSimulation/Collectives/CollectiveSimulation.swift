@@ -9,7 +9,7 @@ package enum CollectiveFlaw: String, CaseIterable, Sendable {
     /// A large `allReduce` is not repeated when a chunk is lost.
     case oneAttempt = "one-attempt"
 
-    var ofBulk: BulkFlaw? {
+    var ofBulk: BulkBug? {
         switch self {
         case .orderEarly: .orderEarly
         case .reuseEarly: .reuseEarly

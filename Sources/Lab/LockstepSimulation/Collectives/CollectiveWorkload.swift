@@ -34,7 +34,7 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     }
 
     func makeProgram(on engine: ClusterEngine) -> any Program {
-        engine.member.pollers.bulk?.flaw.withLock { $0 = flaw?.ofBulk }
+        engine.member.pollers.bulk?.injectedBug.withLock { $0 = flaw?.ofBulk }
         programs.append(CollectiveProgram(engine, self))
         return programs[programs.count - 1]
     }

@@ -84,7 +84,7 @@ package final class SimulatedMember: @unchecked Sendable {
         pollers = Pollers(
             region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules),
             bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16),
-            patience: ViewPatience(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits)
+            waitLimits: ViewWaitLimits(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits)
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first,
@@ -239,7 +239,7 @@ package final class SimulatedMember: @unchecked Sendable {
         let loop = poller.occupy {
             PollerLoop(
                 poller: poller, fabric: fabric, view: view, catalogue: catalogue, catalogueQueue: catalogueQueue,
-                membership: port, bulk: pollers.bulk, spins: false, rules: rules, patience: pollers.patience)
+                membership: port, bulk: pollers.bulk, spins: false, rules: rules, waitLimits: pollers.waitLimits)
         }
         self.loop = loop
         poller.adopt(loop)

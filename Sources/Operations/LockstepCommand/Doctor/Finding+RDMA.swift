@@ -20,7 +20,7 @@ extension Finding {
     }
 
     private static var library: Finding {
-        VerbsLibrary.flaw.map { .bad("There are RDMA devices, and they cannot be used.", fix: $0.description) }
+        VerbsLibrary.loadError.map { .bad("There are RDMA devices, and they cannot be used.", fix: $0.description) }
             ?? .good("The RDMA library is installed.")
     }
 

@@ -94,12 +94,12 @@ struct ClientMessageTests {
         for (id, patience) in [(id, 1), (early, 1), (other, -1)] as [(ClientCallID, Int64)] {
             let message = ClientMessage.request(
                 1, .update("bank", id, patience: patience, method: 1, baggage: [], arguments: []))
-            #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: message.encoded()) }
+            #expect(throws: ControlError.self) { try ClientMessage(decoding: message.encoded()) }
         }
         let stranger = ClientMessage.members(
             view: 1, speaker: 9, hasMajority: true, valueLimitBytes: 1 << 20,
             [MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4)])
-        #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: stranger.encoded()) }
+        #expect(throws: ControlError.self) { try ClientMessage(decoding: stranger.encoded()) }
     }
 }
 

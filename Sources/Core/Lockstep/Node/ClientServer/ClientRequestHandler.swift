@@ -19,16 +19,16 @@ package struct ClientRequestHandler: Sendable {
                 try check(schema, channel)
                 try await checkLoaded(channel)
                 try await order(.open(nonce: nonce, timeout: timeout), channel, number, reply)
-            case .update(let group, let id, let patience, let method, let baggage, let arguments):
+            case .update(let group, let id, let timeout, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
                 try arguments.withUnsafeBytes {
                     try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) }
                 }
-                let deadline = channel.deadline(forClientWith: patience, bytes: arguments.count)
+                let deadline = channel.deadline(forClientWith: timeout, bytes: arguments.count)
                 try await channel.queue.throttle.pass(by: deadline, in: group)
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
-                    channel, patience: patience, number, reply)
+                    channel, timeout: timeout, number, reply)
             case .query(let call): try ask(call, at: nil, number, reply)
             case .past(let call, let point): try ask(call, at: point, number, reply)
             case .all(let call): try await askAll(call, number, reply)
@@ -48,13 +48,13 @@ package struct ClientRequestHandler: Sendable {
         _ record: SessionRecord, _ channel: CallChannel, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
         try await order(
-            try .ofSession(record, stamp: channel.clock.nanoseconds), channel, patience: .max, number, reply)
+            try .ofSession(record, stamp: channel.clock.nanoseconds), channel, timeout: .max, number, reply)
     }
 
     private func order(
-        _ message: CallArguments, _ channel: CallChannel, patience: Int64, _ number: UInt64, _ reply: @escaping Reply
+        _ message: CallArguments, _ channel: CallChannel, timeout: Int64, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
-        let deadline = channel.deadline(forClientWith: patience, bytes: message.byteCount)
+        let deadline = channel.deadline(forClientWith: timeout, bytes: message.byteCount)
         let pending = try await channel.queue.send(message, for: .pipelining(deadline: deadline))
         Task {
             do {

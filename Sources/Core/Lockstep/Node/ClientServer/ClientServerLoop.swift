@@ -65,7 +65,7 @@ package final class ClientServerLoop: SocketLoop {
 
     // MARK: - Requests
 
-    package func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlFlaw) {
+    package func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlError) {
         switch message {
         case .hello(let cluster, let name) where !guest.isKnown:
             guard cluster == self.cluster, guest.connection.socket?.mayBe(name) == true else {

@@ -192,8 +192,8 @@ extension GroupRegistry {
     /// Makes a reserved group callable once it is open, or undoes the reservation.
     private func publish(_ channel: CallChannel, _ open: () async throws -> Void) async throws {
         let group = channel.group
-        pollers.patience.beginHosting()
-        defer { pollers.patience.endHosting() }
+        pollers.waitLimits.beginHosting()
+        defer { pollers.waitLimits.endHosting() }
         do {
             try await open()
         } catch {

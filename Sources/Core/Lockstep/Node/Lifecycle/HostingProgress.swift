@@ -23,13 +23,13 @@ final class HostingProgress: Sendable {
     private let registry: GroupRegistry
     private let catalogue: CatalogueFeed
     /// The time that stands in for ``pause`` until the node is running.
-    private let patience: Duration
+    private let startTimeout: Duration
     private let state = Mutex(State())
 
-    init(_ registry: GroupRegistry, _ catalogue: CatalogueFeed, patience: Duration) {
+    init(_ registry: GroupRegistry, _ catalogue: CatalogueFeed, startTimeout: Duration) {
         self.registry = registry
         self.catalogue = catalogue
-        self.patience = patience
+        self.startTimeout = startTimeout
     }
 
     func noteRunning() { state.withLock { $0.isRunning = true } }
@@ -113,7 +113,7 @@ final class HostingProgress: Sendable {
             guard let last = state.lastCall, state.callsInProgress == 0, state.failed.isDisjoint(with: groups) else {
                 return false
             }
-            return now() - last >= (state.isRunning ? Self.pause : patience).nanoseconds
+            return now() - last >= (state.isRunning ? Self.pause : startTimeout).nanoseconds
         }
     }
 }

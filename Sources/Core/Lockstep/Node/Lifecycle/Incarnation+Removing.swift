@@ -18,12 +18,12 @@ extension Incarnation {
     /// Takes a node out of the voters of all durable groups. A node that merely ends stays a voter.
     func retire(_ name: String) async throws {
         try await registry.catalogueQueue.call(
-            CatalogueUpdate.retired(node: name).encoded(), deadline: (NodeOrder.patience / 2).deadline,
+            CatalogueUpdate.retired(node: name).encoded(), deadline: (NodeOrder.timeout / 2).deadline,
             returning: Void.self)
     }
 
     private func hasVoter(_ name: String) async throws -> Bool {
-        let answer = try await within(NodeOrder.patience / 4) { [registry] () -> Bool in
+        let answer = try await within(NodeOrder.timeout / 4) { [registry] () -> Bool in
             try await registry.on(registry.pollers.first) { $0.catalogue.state.hasVoter(name) }
         }
         guard let answer else {
@@ -35,7 +35,7 @@ extension Incarnation {
 
     /// Throws if a group would lose its state or be suspended without a member.
     func checkDeparture(of member: View.Member, handsOver: Bool) async throws {
-        let harms = try await within(NodeOrder.patience / 2) { [registry] () -> [String] in
+        let harms = try await within(NodeOrder.timeout / 2) { [registry] () -> [String] in
             try await registry.on(registry.pollers.first) { loop in
                 loop.catalogue.state.harms(without: member, in: loop.view, handsOver: handsOver)
             }

@@ -32,7 +32,7 @@ final class Incarnation: Sendable {
         memoryWatch = MemoryWatch(limitBytes: membership.configuration.memoryLimitBytes, registry)
         let catalogue = CatalogueFeed(registry.pollers)
         deleter = GroupDeleter(registry: registry, catalogue: catalogue, configuration: membership.configuration)
-        hosting = HostingProgress(registry, catalogue, patience: membership.configuration.joinTimeout)
+        hosting = HostingProgress(registry, catalogue, startTimeout: membership.configuration.joinTimeout)
         // These tasks throw only when the node is out of its cluster, or about to be.
         Task { [deleter] in try? await deleter.run() }
         Task { [hosting] in try? await hosting.run() }
@@ -152,7 +152,7 @@ final class Incarnation: Sendable {
     func acceptLoss(in group: String) async throws {
         logger.warning("an operator accepts the loss of updates", metadata: ["group": "\(group)"])
         try await registry.catalogueQueue.call(
-            CatalogueUpdate.durable(group: group, .acceptLoss).encoded(), deadline: (NodeOrder.patience / 2).deadline,
+            CatalogueUpdate.durable(group: group, .acceptLoss).encoded(), deadline: (NodeOrder.timeout / 2).deadline,
             returning: Void.self)
     }
 

@@ -92,6 +92,6 @@ extension Incarnation {
                 `lockstep status` lists the hosted groups, and `lockstep log describe` those of a directory.
                 """)
         }
-        try await deleter.delete(group, within: NodeOrder.patience * 4 / 5)
+        try await deleter.delete(group, within: NodeOrder.timeout * 4 / 5)
     }
 }

@@ -97,7 +97,7 @@ final class NodeLifecycle: Sendable {
             case .remove(let name, let isForced): try await incarnation.remove(name, isForced: isForced)
             case .listMembers: break
             case .keep(let group, let member):
-                try await incarnation.keepReplica(of: GroupID(group), on: member, within: NodeOrder.patience * 4 / 5)
+                try await incarnation.keepReplica(of: GroupID(group), on: member, within: NodeOrder.timeout * 4 / 5)
             case .delete(let group): try await incarnation.deleteExisting(GroupID(group))
             }
             return view

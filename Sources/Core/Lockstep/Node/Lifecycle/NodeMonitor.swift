@@ -181,8 +181,8 @@ extension Incarnation {
         report.quarantines = await membership.quarantines
         report.slowMembers = await membership.slowMembers
         let isStopped = report.pollers[0].isWedged || !report.hearsMajority
-        let patience = report.hearsMajority ? NodeReport.commonPauseMax : .seconds(1)
-        if isStopped, registry.pollers.lease.age > patience.nanoseconds {
+        let pauseMax = report.hearsMajority ? NodeReport.commonPauseMax : .seconds(1)
+        if isStopped, registry.pollers.lease.age > pauseMax.nanoseconds {
             report.obstacle =
                 "The members have not agreed on a view after view \(view.number): a majority may be unreachable."
         } else if report.groups.isEmpty, view.me.role.hosts {

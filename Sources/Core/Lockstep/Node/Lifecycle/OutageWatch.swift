@@ -17,7 +17,7 @@ package struct OutageWatch: Sendable {
     }
 
     /// The time for which clients wait at a node that may be back at any moment.
-    private var patience: Duration { .seconds(5) + node.configuration.failureTimeout.clamped * 5 }
+    private var timeout: Duration { .seconds(5) + node.configuration.failureTimeout.clamped * 5 }
 
     /// Waits until clients should use another node, and returns the reason. Throws only `CancellationError`.
     package mutating func waitForOutage() async throws -> String {
@@ -30,7 +30,7 @@ package struct OutageWatch: Sendable {
                 continue
             }
             waited += Self.interval
-            if waited >= patience || node.hasEnded || node.lifecycle.monitor.keptOut != nil { return reason }
+            if waited >= timeout || node.hasEnded || node.lifecycle.monitor.keptOut != nil { return reason }
         }
     }
 

@@ -1,6 +1,6 @@
 extension GroupRegistry {
     /// The time that a thread may take to answer before it counts as busy.
-    private static let patience = Duration.seconds(1)
+    private static let statusTimeout = Duration.seconds(1)
 
     /// Returns the status of this node and of its groups.
     ///
@@ -20,7 +20,7 @@ extension GroupRegistry {
                 isHeard: !silent.contains(member.incarnation)
             )
         }
-        let catalogue = try await within(Self.patience) {
+        let catalogue = try await within(Self.statusTimeout) {
             try await self.on(self.pollers.first) { $0.catalogue.state }
         }
         return NodeStatus(
@@ -33,7 +33,7 @@ extension GroupRegistry {
     private func pollerStatuses() async throws -> [NodeStatus.Poller] {
         var statuses: [NodeStatus.Poller] = []
         for poller in pollers.all {
-            let mode = try await within(Self.patience) { try await self.on(poller) { $0.mode } }
+            let mode = try await within(Self.statusTimeout) { try await self.on(poller) { $0.mode } }
             statuses.append(NodeStatus.Poller(mode: mode ?? .busy, numaNode: poller.home.numaNode))
         }
         return statuses
@@ -44,7 +44,7 @@ extension GroupRegistry {
         try await withThrowingTaskGroup(of: NodeStatus.Group.self) { tasks in
             for channel in hosted {
                 tasks.addTask {
-                    let status = try await within(Self.patience) {
+                    let status = try await within(Self.statusTimeout) {
                         try await channel.status(hashingState: hashingState)
                     }
                     return NodeStatus.Group(id: channel.group, schema: channel.schema, status: status)

@@ -31,10 +31,10 @@ extension Membership {
         wrongClocks = former.filter { time - $0.value.foundAt < Self.wrongClockMemory }
         for name in wrongClocks.keys { wrongClocks[name]?.lasts = false }
         // If all clocks step at once, the heartbeats tell of that one after the other.
-        let patience = 3 * configuration.membershipSettings.heartbeatInterval
+        let tolerance = 3 * configuration.membershipSettings.heartbeatInterval
         for member in machine.view.members {
             guard let error = clocks.errors[member.incarnation], let since = disagreeingSince[member.incarnation],
-                time - since > patience
+                time - since > tolerance
             else { continue }
             let clock = WrongClock(member: member.name, seconds: Int((Double(error) / 1e9).rounded()), foundAt: time)
             wrongClocks[clock.member] = clock

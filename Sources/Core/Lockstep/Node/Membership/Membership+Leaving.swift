@@ -4,14 +4,14 @@ import Logging
 // Takes a node out of its cluster.
 extension Membership {
     /// The time that this node waits for the other members when it leaves.
-    private var patience: Duration { configuration.failureTimeout * 10 }
+    private var leaveTimeout: Duration { configuration.failureTimeout * 10 }
 
     /// Waits until other members have the state that only this node has. Gives up if none of them takes any of it for as long as a call
     /// may take.
     func handOver() async {
         guard resources.pollers.first.run({ [handedOver] in $0.noteLeaving(handedOver) }) else { return }
         let alarm = Task {
-            try await sleep(for: patience)
+            try await sleep(for: leaveTimeout)
             resources.pollers.first.run { $0.answerLeaveWaiters(unheard: true) }
             try await exchange.waitWhileGiving(limit: configuration.callTimeout) { false }
             handedOver.succeed(())
@@ -43,7 +43,7 @@ extension Membership {
         if ending == nil, leaveAlarm == nil {
             machine.noteLeaving(!isNeeded || reasonToLeave != nil)
             leaveAlarm = Task {
-                try await sleep(for: patience)
+                try await sleep(for: leaveTimeout)
                 try await exchange.waitWhileGiving(limit: configuration.callTimeout) { !isNeeded }
                 end(.left)
             }

@@ -60,9 +60,9 @@ extension Membership {
         guard !holders.isEmpty, rendezvous.seeds != nil, resources.pollers.stake == .durable else { return }
         let view = machine.view.number
         let names = holders.compactMap { places[$0]?.name }.sorted()
-        let patience = Discovery.resumingPeriods * Discovery.period(for: configuration.failureTimeout)
+        let timeout = Discovery.resumingPeriods * Discovery.period(for: configuration.failureTimeout)
         holderAlarm = Task {
-            try await sleep(for: .nanoseconds(patience))
+            try await sleep(for: .nanoseconds(timeout))
             if ending == nil, machine.view.number == view { depart(because: .losesHolders(names)) }
         }
     }
@@ -150,7 +150,7 @@ extension Membership {
                         catalogue: isFirst
                             ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
                         catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [],
-                        membership: self, bulk: isFirst ? pollers.bulk : nil, patience: pollers.patience
+                        membership: self, bulk: isFirst ? pollers.bulk : nil, waitLimits: pollers.waitLimits
                     )
                 }
             }

@@ -34,7 +34,7 @@ struct NodeResources: Sendable {
             configuration.bufferPoolBytes, (configuration.memoryLimitBytes ?? ResidentMemory.limitBytes() ?? .max) / 8)
         pollers = Pollers(
             region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes),
-            patience: ViewPatience(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits)
+            waitLimits: ViewWaitLimits(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits)
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first, region: region)

@@ -48,7 +48,7 @@ package final class Probation: Sendable {
     private var pollInterval: Duration { trialTime / 5 }
 
     /// The time for which a question waits for its answer.
-    private var patience: Duration { .nanoseconds(pollers.lags.limits.standstill) }
+    private var answerTimeout: Duration { .nanoseconds(pollers.lags.limits.standstill) }
 
     // MARK: - On a learner
 
@@ -111,7 +111,7 @@ package final class Probation: Sendable {
 
     private func runTrial(among members: [UInt64], margin: Int64) async -> Standing {
         let alarm = Task {
-            try await sleep(for: patience * 3)
+            try await sleep(for: answerTimeout * 3)
             state.withLock { $0.result = .keptOut("This node is on probation, and a sync hangs. Check its disk.") }
         }
         let own: NodeSpeed
@@ -124,7 +124,7 @@ package final class Probation: Sendable {
         }
         guard max(own.sync ?? 0, own.echo ?? 0) > margin else { return .admitted }
         let theirs = await forEach(members) { member -> NodeSpeed? in
-            let answer = await self.ask(.askSpeed, of: [member], within: self.patience * 4)
+            let answer = await self.ask(.askSpeed, of: [member], within: self.answerTimeout * 4)
             if case .speed(let speed)? = answer { return speed } else { return nil }
         }
         guard !theirs.isEmpty else {
@@ -186,8 +186,8 @@ package final class Probation: Sendable {
         repeat {
             // No question has the number 0, so only the second echo is awaited.
             send(.ping(Self.payload), as: 0, to: member)
-            guard await ask(.ping(Self.payload), of: [member], within: patience) != nil else {
-                return patience.nanoseconds
+            guard await ask(.ping(Self.payload), of: [member], within: answerTimeout) != nil else {
+                return answerTimeout.nanoseconds
             }
             count += 1
         } while count < Self.rounds && now() - start < trialTime.nanoseconds

@@ -9,7 +9,8 @@ import Synchronization
 /// Groups at rest are in no processor's cache, and reading one takes about 5 µs. So a node with many groups passes over those
 /// that have had no work since they were read, apart from a complete reading every ten seconds.
 final class GroupSurvey: Sendable {
-    private static let patience = Duration.milliseconds(100)
+    /// The longest wait for the pollers. The report has the former figures of a poller that answers later.
+    private static let answerTimeout = Duration.milliseconds(100)
     /// The groups that a poller reads between two turns, so that updates wait for microseconds only.
     private static let groupsPerTurn = 32
     /// The number of groups up to which every reading is complete.
@@ -128,7 +129,7 @@ final class GroupSurvey: Sendable {
         }
     }
 
-    /// Asks the pollers that have no open question, and waits for their answers or until the patience ends.
+    /// Asks the pollers that have no open question, and waits for their answers or until the timeout.
     private func ask(_ pollers: [Poller], _ question: @escaping @Sendable (PollerLoop, Poller) -> Void) async {
         let finished = PendingReply(onCancel: .ends)
         let free = state.withLock { state in
@@ -137,7 +138,7 @@ final class GroupSurvey: Sendable {
         }
         guard !free.isEmpty else { return }
         // The question of a poller that does not answer in time stays open, and the report uses its last figures.
-        try? await finished.value(as: Void.self, within: Self.patience, or: "") {
+        try? await finished.value(as: Void.self, within: Self.answerTimeout, or: "") {
             for poller in free { poller.run { question($0, poller) } }
         }
     }

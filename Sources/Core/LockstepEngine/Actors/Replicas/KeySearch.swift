@@ -23,7 +23,7 @@ struct KeySearch {
     }
 
     /// The time for which a replica keeps the captured collection.
-    private static let patience = Duration.seconds(60)
+    private static let captureLifetime = Duration.seconds(60)
 
     fileprivate let version: UInt64
     fileprivate let sketches: AsyncStream<KeySketch>.Continuation
@@ -37,7 +37,7 @@ struct KeySearch {
             let own = await BlockingThread.value(named: "lockstep-hash") { KeySketch(collection) }
             try await queue.send(Step.sketch(own, version: version).message(), for: .none)
             let alarm = Task {
-                try await sleep(for: Self.patience)
+                try await sleep(for: Self.captureLifetime)
                 sketches.finish()
             }
             defer { alarm.cancel() }

@@ -1,8 +1,8 @@
 import LockstepFabric
 import Synchronization
 
-/// A rule of bulk transfers that a simulation takes out, to see that its checkers notice.
-package enum BulkFlaw: Sendable {
+/// A bug in bulk transfers that a simulation injects, to see that its checkers notice.
+package enum BulkBug: Sendable {
     /// A descriptor is sent before all blocks have arrived.
     case orderEarly
     /// A buffer is used again before its readers have released it.
@@ -54,7 +54,7 @@ package final class BulkStore: Sendable {
     /// The longest wait for a member to map a buffer.
     private static let offerTimeout = Duration.seconds(1)
 
-    package let flaw = Mutex<BulkFlaw?>(nil)
+    package let injectedBug = Mutex<BulkBug?>(nil)
     let layout: BulkLayout
     package let pool: BufferPool
     private let region: SharedMemoryRegion
@@ -116,9 +116,9 @@ package final class BulkStore: Sendable {
             }
         }
         pool.share(message.loan, for: id, with: replicas.filter { near.contains($0.peer) }, in: view, reply: mapped)
-        let flaw = flaw.withLock(\.self)
-        if flaw == .reuseEarly { pool.withdraw(message.loan) }
-        if far.isEmpty || flaw == .orderEarly { received.succeed(Outcome.everywhere) }
+        let injectedBug = injectedBug.withLock(\.self)
+        if injectedBug == .reuseEarly { pool.withdraw(message.loan) }
+        if far.isEmpty || injectedBug == .orderEarly { received.succeed(Outcome.everywhere) }
         if !far.isEmpty {
             let bytes = message.bytes
             let transfers = Self.transfers(of: message, to: far)

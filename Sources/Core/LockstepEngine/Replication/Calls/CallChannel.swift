@@ -96,8 +96,8 @@ package final class CallChannel: Sendable {
 
     /// Returns the deadline of a client's call. A client sends a short call again when this node gives up. A long call would begin with
     /// its first part again, so it gets all the time that the client has.
-    package func deadline(forClientWith patience: Int64, bytes: Int) -> Int64 {
-        min(bytes > ControlLimit.payloadBytesMax ? .max : deadline, now().deadline(after: patience))
+    package func deadline(forClientWith timeout: Int64, bytes: Int) -> Int64 {
+        min(bytes > ControlLimit.payloadBytesMax ? .max : deadline, now().deadline(after: timeout))
     }
 
     /// Returns the deadline of a call that begins now. `timeout` is in nanoseconds; `Int64.max` means the node's limit.

@@ -105,7 +105,7 @@ extension CallChannel {
         message.withBytes { bytes in
             guard let header = CallHeader(bytes) else { return true }
             return header.kind != .session
-                && header.firstFlaw(in: bytes) { number, _ in method(number)?.kind == .update ? nil : "" } != nil
+                && header.firstProblem(in: bytes) { number, _ in method(number)?.kind == .update ? nil : "" } != nil
         }
     }
 

@@ -35,14 +35,14 @@ final class ArgumentScreen: Sendable {
 
     /// Returns false if a message is an update that this replica cannot run, and tells all members so.
     func accepts(_ message: OrderedMulticast.Message, in view: View) -> Bool {
-        guard let flaw = flaw(of: message.payload, from: message.sender) else { return true }
+        guard let problem = problem(of: message.payload, from: message.sender) else { return true }
         let update = RefusedUpdate(
-            view: view.number, position: message.position, reason: "The member \"\(view.me.name)\" \(flaw)")
+            view: view.number, position: message.position, reason: "The member \"\(view.me.name)\" \(problem)")
         poller.run { [group] in $0.announce(.undecodable(group: group.name, update)) }
         return false
     }
 
-    private func flaw(ofPart payload: UnsafeRawBufferPointer, from place: Int, calling method: ActorSchema.Method?)
+    private func problem(ofPart payload: UnsafeRawBufferPointer, from place: Int, calling method: ActorSchema.Method?)
         -> String?
     {
         let isPlain = method?.parameters.arePlain == true && method?.parameters.innerCalls == nil
@@ -50,28 +50,28 @@ final class ArgumentScreen: Sendable {
         let whole = state.withLock { $0.parts.add(part, from: $0.replicas[place].incarnation) }
         guard part.isLast, part.size > 0 else { return nil }
         guard let whole else { return "cannot check a long call whose first parts came before the builds differed" }
-        return withExtendedLifetime(whole) { flaw(of: whole.filled, from: place) }
+        return withExtendedLifetime(whole) { problem(of: whole.filled, from: place) }
     }
 
-    private func flaw(of payload: UnsafeRawBufferPointer, from place: Int) -> String? {
+    private func problem(of payload: UnsafeRawBufferPointer, from place: Int) -> String? {
         guard let header = CallHeader(payload) else { return nil }
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
-        case .part: return flaw(ofPart: payload, from: place, calling: methods[header.method])
+        case .part: return problem(ofPart: payload, from: place, calling: methods[header.method])
         case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart, .descriptor: return nil
         }
-        return header.firstFlaw(in: payload) { flaw(ofCalling: $0, with: $1, isTimer: header.kind == .timer) }
+        return header.firstProblem(in: payload) { problem(ofCalling: $0, with: $1, isTimer: header.kind == .timer) }
     }
 
-    private func flaw(ofCalling number: UInt32, with arguments: UnsafeRawBufferPointer, isTimer: Bool) -> String? {
+    private func problem(ofCalling number: UInt32, with arguments: UnsafeRawBufferPointer, isTimer: Bool) -> String? {
         guard let method = methods[number] else { return "has no method \(ActorSchema.text(ofNumber: number))" }
         if isTimer, arguments.isEmpty, !method.parameters.types.isEmpty {
             return "cannot check the arguments of a timer for \"\(method.name)\", which exceed the size of a message"
         }
         do {
             try method.parameters.check(arguments)
-            let flaw = try callCheck?.flaw(ofCallsInside: arguments, of: method)
-            return flaw.map { String(decoding: $0.utf8.prefix(Self.errorBytesMax), as: UTF8.self) }
+            let problem = try callCheck?.problem(ofCallsInside: arguments, of: method)
+            return problem.map { String(decoding: $0.utf8.prefix(Self.errorBytesMax), as: UTF8.self) }
         } catch {
             let error = String(decoding: "\(error)".utf8.prefix(Self.errorBytesMax), as: UTF8.self)
             return "cannot decode the arguments of \"\(method.name)\": \(error)"

@@ -1,14 +1,14 @@
 /// The wish of the groups for the end of the present view, and the timers that limit this node's part in its delay. It lives on the
 /// thread of the first poller.
 final class DeferredView {
-    private let patience: ViewPatience
+    private let waitLimits: ViewWaitLimits
     private let poller: Poller
     private var wish = ViewWish()
     private var replicasTimer: Task<Void, any Error>?
     private var holdersTimer: Task<Void, any Error>?
 
-    init(_ patience: ViewPatience, on poller: Poller) {
-        self.patience = patience
+    init(_ waitLimits: ViewWaitLimits, on poller: Poller) {
+        self.waitLimits = waitLimits
         self.poller = poller
     }
 
@@ -20,10 +20,10 @@ final class DeferredView {
             return true
         }
         if replicasTimer == nil, wish.newReplicas.contains(view.me.incarnation) {
-            replicasTimer = end(view.number) { [patience] in try await patience.waitForPause() }
+            replicasTimer = end(view.number) { [waitLimits] in try await waitLimits.waitForPause() }
         }
         if holdersTimer == nil, wish.newHolders.contains(view.me.incarnation) {
-            holdersTimer = end(view.number) { [patience] in try await patience.waitForLimit() }
+            holdersTimer = end(view.number) { [waitLimits] in try await waitLimits.waitForLimit() }
         }
         return false
     }

@@ -143,7 +143,7 @@ package final class DurableReplica: Replica {
         var safe = written
         var hasMarked = false
         if awaitsMarks {
-            // A recovery may read just one of these logs, in which a flaw in the last batch looks like a torn write.
+            // A recovery may read just one of these logs, in which damage in the last batch looks like a torn write.
             let own = session.marked
             hasMarked = core.noteMarked(own)
             let marked = core.marked(by: holders)

@@ -87,7 +87,7 @@ package final class PollerLoop {
     package init(
         poller: Poller, fabric: any Fabric, view: View, catalogue: Catalogue?, catalogueQueue: SendQueue,
         others: ArraySlice<Poller> = [], membership: any MembershipPort, bulk: BulkStore? = nil, spins: Bool = true,
-        rules: Rules = .all, patience: ViewPatience = ViewPatience()
+        rules: Rules = .all, waitLimits: ViewWaitLimits = ViewWaitLimits()
     ) {
         self.poller = poller
         self.fabric = fabric
@@ -98,7 +98,7 @@ package final class PollerLoop {
         self.membership = membership
         self.rules = rules
         self.bulk = bulk
-        deferredView = DeferredView(patience, on: poller)
+        deferredView = DeferredView(waitLimits, on: poller)
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }

@@ -18,7 +18,7 @@ package final class Pollers: Sendable {
     /// The large messages of all groups; nil in tests that have none.
     package let bulk: BulkStore?
     /// The time for which a view may wait for further groups of the node.
-    package let patience: ViewPatience
+    package let waitLimits: ViewWaitLimits
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -31,9 +31,9 @@ package final class Pollers: Sendable {
     /// Creates one poller for each channel of the region.
     package init(
         _ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil,
-        patience: ViewPatience = ViewPatience(), lagLimits: LagLimits = LagLimits()
+        waitLimits: ViewWaitLimits = ViewWaitLimits(), lagLimits: LagLimits = LagLimits()
     ) {
-        self.patience = patience
+        self.waitLimits = waitLimits
         self.log = log
         self.bulk = bulk
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")

@@ -112,7 +112,7 @@ extension SendQueue {
     func carry(_ payload: UnsafeRawBufferPointer, waiting: InFlight?, into carryover: inout Carryover) {
         // A descriptor without its update is carried as it is, and fails the shard with `missingMessage` at its
         // delivery.
-        guard let whole = try? takeBulk(payload), bulk?.flaw.withLock(\.self) != .carryDescriptor else {
+        guard let whole = try? takeBulk(payload), bulk?.injectedBug.withLock(\.self) != .carryDescriptor else {
             return carryover.append(payload, waiting: waiting)
         }
         carryover.append(whole, inPartsOf: payloadMax - MessagePart.overhead, waiting: waiting)

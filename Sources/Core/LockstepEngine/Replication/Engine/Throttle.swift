@@ -8,7 +8,7 @@ package final class Throttle: Sendable {
     static let callsMax = 8192
     private static let tick = Duration.milliseconds(10)
     /// The number of ticks without progress after which the throttle opens.
-    private static let patience = 25
+    private static let idleTicksMax = 25
 
     private struct State {
         /// Answered at each tick, and when the throttle opens; nil while it is open.
@@ -33,7 +33,7 @@ package final class Throttle: Sendable {
                 state.idleTicks = 0
             }
             if calls <= Self.callsMax / 2 { return (open(&state), false) }
-            guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.patience else {
+            guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.idleTicksMax else {
                 return (nil, false)
             }
             state.gate = PendingReply(onCancel: .waitsOn)
@@ -53,7 +53,7 @@ package final class Throttle: Sendable {
     private func goesOn() -> Bool {
         let (passed, isTicking) = state.withLock { state in
             state.idleTicks += 1
-            state.isTicking = state.gate != nil && state.idleTicks < Self.patience
+            state.isTicking = state.gate != nil && state.idleTicks < Self.idleTicksMax
             let passed = state.isTicking ? exchange(&state.gate, with: PendingReply(onCancel: .waitsOn)) : open(&state)
             return (passed, state.isTicking)
         }

@@ -74,12 +74,13 @@ extension CallHeader {
         }
     }
 
-    /// Returns the first result of `flaw` for a call in the message that is not nil.
-    func firstFlaw(
-        in payload: UnsafeRawBufferPointer, _ flaw: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer) -> String?
+    /// Returns the first result of `problem` for a call in the message that is not nil.
+    func firstProblem(
+        in payload: UnsafeRawBufferPointer,
+        _ problem: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer) -> String?
     ) -> String? {
         var first: String?
-        forEachCall(in: payload) { first = first ?? flaw($0, $1) }
+        forEachCall(in: payload) { first = first ?? problem($0, $1) }
         return first
     }
 }

@@ -58,7 +58,7 @@ package struct MemberCallBytes: Hashable, Sendable, Codable {
     /// The number of the caller's view.
     package let view: UInt64
     package let way: QueryWay
-    /// The time that the caller waits, in nanoseconds.
+    /// The caller's timeout, in nanoseconds. The name of the field is part of the message.
     package let patience: Int64
     /// The call in the format of ``CallHeader``, with the number of the question.
     package let payload: [UInt8]

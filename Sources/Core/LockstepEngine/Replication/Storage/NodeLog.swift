@@ -106,7 +106,7 @@ package final class NodeLog: Sendable {
         let empty = Manifest(
             owner: LogOwner(cluster: configuration.cluster, node: configuration.name), identity: randomNumber())
         // A process that is ending may have the lock, or a member that leaves a vote here.
-        let patience = Duration.seconds(2).deadline
+        let lockDeadline = Duration.seconds(2).deadline
         while true {
             do {
                 let store = try await read(within: configuration.joinTimeout) {
@@ -115,7 +115,8 @@ package final class NodeLog: Sendable {
                     return store
                 }
                 return NodeLog(store, configuration, rules, logger)
-            } catch let error as LockstepError where error.cause as? LogError == .locked(disk.path) && now() < patience
+            } catch let error as LockstepError
+                where error.cause as? LogError == .locked(disk.path) && now() < lockDeadline
             {
                 try await sleep(for: .milliseconds(10))
             }

@@ -32,9 +32,9 @@ package struct ReleaseCheck {
         guard let snapshot = reader.history.snapshots.last else { return damage }
         parts = try LoggedParts(after: snapshot, in: reader)
         try reader.forEachRecord(from: snapshot.position.index) { record in
-            guard let flaw = flaw(of: record) else { return }
+            guard let problem = problem(of: record) else { return }
             throw refusal(
-                "\(flaw), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
+                "\(problem), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
         }
         var state = try LoggedState(snapshot, in: reader)
         state.callCheck = calls
@@ -58,11 +58,11 @@ package struct ReleaseCheck {
 
     /// Throws if this release cannot run the entries that another member sends.
     mutating func check(received record: LogRecord) throws {
-        guard let flaw = flaw(of: record) else { return }
+        guard let problem = problem(of: record) else { return }
         throw LockstepError(
             .schemaMismatch,
             """
-            This release cannot catch up on "\(group)": \(flaw). Catch up with the release of the other members, and call \
+            This release cannot catch up on "\(group)": \(problem). Catch up with the release of the other members, and call \
             `group.takeSnapshot()` on all members before the upgrade.
             """)
     }
@@ -72,29 +72,29 @@ package struct ReleaseCheck {
         throw refusal("the log is of level \(level), and \(schema.type) is of level \(schema.level)")
     }
 
-    private mutating func flaw(of record: LogRecord) -> String? {
+    private mutating func problem(of record: LogRecord) -> String? {
         var first: String?
         record.forEach { entry, position in
             guard first == nil, !stored.skipped.contains(LogEntryID(before: position)),
-                let flaw = flaw(of: entry, at: position)
+                let problem = problem(of: entry, at: position)
             else { return }
-            first = "\(flaw), which version \(position.version) calls"
+            first = "\(problem), which version \(position.version) calls"
         }
         return first
     }
 
-    private mutating func flaw(of entry: LogEntry, at position: LogPosition) -> String? {
+    private mutating func problem(of entry: LogEntry, at position: LogPosition) -> String? {
         let former = stored.schema
         if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(entry.method(in: former))" }
-        return parts.withWhole(of: entry, at: position) { [calls] in Self.flaw(of: $0, calls) }
+        return parts.withWhole(of: entry, at: position) { [calls] in Self.problem(of: $0, calls) }
     }
 
-    private static func flaw(of message: UnsafeRawBufferPointer, _ calls: CallCheck) -> String? {
+    private static func problem(of message: UnsafeRawBufferPointer, _ calls: CallCheck) -> String? {
         guard let header = CallHeader(message), header.kind.isUpdate, header.method != 0 else { return nil }
-        return header.firstFlaw(in: message) { number, arguments in
+        return header.firstProblem(in: message) { number, arguments in
             // The message of a timer omits arguments that exceed its size.
             let areOmitted = header.kind == .timer && arguments.isEmpty
-            return calls.flaw(ofCalling: number, with: areOmitted ? nil : arguments).map { "it \($0)" }
+            return calls.problem(ofCalling: number, with: areOmitted ? nil : arguments).map { "it \($0)" }
         }
     }
 

@@ -33,9 +33,9 @@ struct MeshRobustnessTests {
         let bytes = message.encoded()
         #expect(try MeshMessage(decoding: bytes) == message)
         for length in 0..<bytes.count {
-            #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: Array(bytes.prefix(length))) }
+            #expect(throws: ControlError.self) { try MeshMessage(decoding: Array(bytes.prefix(length))) }
         }
-        #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: bytes + [0]) }
+        #expect(throws: ControlError.self) { try MeshMessage(decoding: bytes + [0]) }
     }
 
     @Test("Garbage on one mesh connection does not disturb another")

@@ -33,11 +33,11 @@ struct RendezvousRobustnessTests {
         let bytes = message.encoded()
         #expect(try RendezvousMessage(decoding: bytes) == message)
         for length in 0..<bytes.count {
-            #expect(throws: ControlFlaw.self) {
+            #expect(throws: ControlError.self) {
                 try RendezvousMessage(decoding: Array(bytes.prefix(length)))
             }
         }
-        #expect(throws: ControlFlaw.self) { try RendezvousMessage(decoding: bytes + [0]) }
+        #expect(throws: ControlError.self) { try RendezvousMessage(decoding: bytes + [0]) }
     }
 
     @Test("A long rejection text is cut at a character boundary")

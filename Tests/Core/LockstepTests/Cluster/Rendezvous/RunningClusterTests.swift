@@ -131,12 +131,12 @@ struct RunningClusterTests {
         for _ in 0..<30 {
             let cluster = freshCluster()
             let lost = Int.random(in: 0..<5, using: &numbers)
-            let patience = Int.random(in: 0..<3000, using: &numbers)
+            let delay = Int.random(in: 0..<3000, using: &numbers)
             let joining = (0..<5).map { index in
                 Task { try await RendezvousNode("n\(index)", in: cluster, expecting: 3).join() }
             }
             Task {
-                try await Task.sleep(for: .microseconds(patience))
+                try await Task.sleep(for: .microseconds(delay))
                 joining[lost].cancel()
             }
             var joined: [Rendezvous] = []

@@ -39,7 +39,7 @@ struct ControlBoundsTests {
             .formed(view: 1, members: [MeshNode(name: "a", incarnation: 1, process: 1, regionSize: -1)]),
         ]
         for message in messages {
-            #expect(throws: ControlFlaw.self) { try RendezvousMessage(decoding: message.encoded()) }
+            #expect(throws: ControlError.self) { try RendezvousMessage(decoding: message.encoded()) }
         }
     }
 

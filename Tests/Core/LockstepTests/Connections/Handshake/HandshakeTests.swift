@@ -33,8 +33,8 @@ struct HandshakeTests {
         var caller = caller(key: .other)
         var called = called()
         let answer = try #require(try called.take(caller.greeting))
-        #expect(throws: ControlFlaw.otherKey) { try caller.take(answer) }
-        #expect(throws: ControlFlaw.otherKey) { try called.take(.disagreement) }
+        #expect(throws: ControlError.otherKey) { try caller.take(answer) }
+        #expect(throws: ControlError.otherKey) { try called.take(.disagreement) }
         #expect(!caller.isProven && !called.isProven)
     }
 
@@ -47,7 +47,7 @@ struct HandshakeTests {
         var itself = self.called(key: .other)
         let answer = try #require(try itself.take(caller.greeting))
         let proof = try #require(try caller.take(answer))
-        #expect(throws: ControlFlaw.otherKey) { try called.take(proof) }
+        #expect(throws: ControlError.otherKey) { try called.take(proof) }
     }
 
     @Test("A reflected proof is rejected")
@@ -56,17 +56,17 @@ struct HandshakeTests {
         var first = called()
         var second = called()
         guard case .answer(let nonce, let proof)? = try first.take(.greeting(nonce: handshakeBytes)) else {
-            throw ControlFlaw.malformed("no answer")
+            throw ControlError.malformed("no answer")
         }
-        #expect(throws: ControlFlaw.otherKey) { try first.take(.proof(proof)) }
+        #expect(throws: ControlError.otherKey) { try first.take(.proof(proof)) }
         guard case .answer(_, let other)? = try second.take(.greeting(nonce: nonce)) else {
-            throw ControlFlaw.malformed("no answer")
+            throw ControlError.malformed("no answer")
         }
-        #expect(throws: ControlFlaw.otherKey) { try first.take(.proof(other)) }
+        #expect(throws: ControlError.otherKey) { try first.take(.proof(other)) }
         // A stranger answers a caller with the caller's nonce.
         var caller = caller()
-        guard case .greeting(let own) = caller.greeting else { throw ControlFlaw.malformed("no greeting") }
-        #expect(throws: ControlFlaw.otherKey) { try caller.take(.answer(nonce: own, proof: proof)) }
+        guard case .greeting(let own) = caller.greeting else { throw ControlError.malformed("no greeting") }
+        #expect(throws: ControlError.otherKey) { try caller.take(.answer(nonce: own, proof: proof)) }
     }
 
     @Test("A proof is valid for one handshake and one address")
@@ -78,30 +78,30 @@ struct HandshakeTests {
         let proof = try #require(try caller.take(answer))
         var later = self.called()
         _ = try later.take(greeting)
-        #expect(throws: ControlFlaw.otherKey) { try later.take(proof) }
+        #expect(throws: ControlError.otherKey) { try later.take(proof) }
         var another = self.caller()
-        #expect(throws: ControlFlaw.otherKey) { try another.take(answer) }
+        #expect(throws: ControlError.otherKey) { try another.take(answer) }
 
         var elsewhere = self.caller(at: "lockstep/1000/shop/1f")
         var here = self.called()
         let other = try #require(try here.take(elsewhere.greeting))
-        #expect(throws: ControlFlaw.otherKey) { try elsewhere.take(other) }
+        #expect(throws: ControlError.otherKey) { try elsewhere.take(other) }
     }
 
     @Test("Handshake steps must come in order, once each")
     func stepsComeInOrderAndOnce() throws {
         var called = called()
-        #expect(throws: ControlFlaw.self) { try called.take(.proof(handshakeBytes)) }
-        #expect(throws: ControlFlaw.self) { try called.take(.disagreement) }
+        #expect(throws: ControlError.self) { try called.take(.proof(handshakeBytes)) }
+        #expect(throws: ControlError.self) { try called.take(.disagreement) }
         var caller = caller()
-        #expect(throws: ControlFlaw.self) { try caller.take(.greeting(nonce: handshakeBytes)) }
+        #expect(throws: ControlError.self) { try caller.take(.greeting(nonce: handshakeBytes)) }
         let answer = try #require(try called.take(caller.greeting))
-        #expect(throws: ControlFlaw.self) { try called.take(caller.greeting) }
+        #expect(throws: ControlError.self) { try called.take(caller.greeting) }
         let proof = try #require(try caller.take(answer))
-        #expect(throws: ControlFlaw.self) { try caller.take(answer) }
+        #expect(throws: ControlError.self) { try caller.take(answer) }
         _ = try called.take(proof)
-        #expect(throws: ControlFlaw.self) { try called.take(proof) }
-        #expect(throws: ControlFlaw.self) { try called.take(.disagreement) }
+        #expect(throws: ControlError.self) { try called.take(proof) }
+        #expect(throws: ControlError.self) { try called.take(.disagreement) }
     }
 
     @Test("Every handshake uses a new nonce")

@@ -52,7 +52,7 @@ struct OtherKeyTests {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let registrar = try RawRegistrar(of: node.request.cluster)
         let joining = Task { try await node.join() }
-        await #expect(throws: ControlFlaw.otherKey) { try await registrar.greet(key: .other) }
+        await #expect(throws: ControlError.otherKey) { try await registrar.greet(key: .other) }
         await #expect(throws: RendezvousError.self) { try await joining.value }
     }
 

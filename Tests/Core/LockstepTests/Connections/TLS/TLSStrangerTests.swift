@@ -3,7 +3,7 @@
     import Testing
 
     @testable import Lockstep
-@testable import LockstepControl
+    @testable import LockstepControl
     @testable import LockstepNetwork
 
     /// Tests of the input that reaches a TLS port.
@@ -105,7 +105,7 @@
             }
             let socket = try call(certificates.credentials("b"))
             _ = try await endpoint.takeVisitor()
-            #expect(socket.flaw == nil)
+            #expect(socket.problem == nil)
         }
 
         @Test("A TLS port closes connections that stall in the handshake")
@@ -116,7 +116,7 @@
             slow.send([0x16, 3, 1, 2, 0, 1, 0])
             let socket = try call(certificates.credentials("b"))
             _ = try await endpoint.takeVisitor()
-            #expect(socket.flaw == nil)
+            #expect(socket.problem == nil)
             await idle.waitForTheEnd()
             await slow.waitForTheEnd()
         }
@@ -133,10 +133,10 @@
     }
 
     extension StreamSocket {
-        /// Waits for the connection to end, and returns the reported flaw.
+        /// Waits for the connection to end, and returns the reported problem.
         fileprivate func ending() async -> String {
             while await next() != nil {}
-            return flaw ?? "nothing"
+            return problem ?? "nothing"
         }
     }
 

@@ -391,11 +391,11 @@ struct OneMemberTests {
         calls += [callBytes(.readIndex).bytes, callBytes(patience: -1).bytes]
         calls.append(call.replacing("clerk".utf8, with: [UInt8](repeating: 0xFF, count: 5)))
         calls.append(MemberCallBytes(group: "clerk", view: 3, way: .local, patience: 1, payload: [1]).bytes)
-        for bytes in calls { #expect(throws: ControlFlaw.self) { try MemberCallBytes(checking: bytes) } }
+        for bytes in calls { #expect(throws: ControlError.self) { try MemberCallBytes(checking: bytes) } }
         let reply = MemberReplyBytes(question: 7, .answered(.success([])), at: 0).bytes
         var replies = reply.indices.map { Array(reply.prefix($0)) }
         replies += [reply.replacing("result".utf8, with: "insult".utf8), [1, 0, 0]]
-        for bytes in replies { #expect(throws: ControlFlaw.self) { try MemberReplyBytes(checking: bytes) } }
+        for bytes in replies { #expect(throws: ControlError.self) { try MemberReplyBytes(checking: bytes) } }
     }
 
     /// A member that sends an update so would have it run on one replica alone.

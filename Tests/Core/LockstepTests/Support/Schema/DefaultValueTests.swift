@@ -71,8 +71,8 @@ struct DefaultValueTests {
             #expect(schema.difference(from: former, here: "a", there: "b")?.contains("default") == true)
             #expect(schema.difference(fromDisk: former) == nil)
             let check = CallCheck(schema, after: [former])
-            #expect(check.flaw(ofCalling: ActorSchema.number(of: "add(_:)"), with: nil) != nil)
-            #expect(check.flaw(ofCalling: ActorSchema.number(of: "add(_:times:)"), with: nil) == nil)
+            #expect(check.problem(ofCalling: ActorSchema.number(of: "add(_:)"), with: nil) != nil)
+            #expect(check.problem(ofCalling: ActorSchema.number(of: "add(_:times:)"), with: nil) == nil)
         }
     }
 }

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// The limits of the time for which a view waits, so that further groups of this node can share it.
-package final class ViewPatience: Sendable {
+package final class ViewWaitLimits: Sendable {
     private struct State {
         var callsInProgress = 0
         /// The time at which the last call of `host` ended.
