@@ -7,7 +7,8 @@ import Testing
 @Suite("Shared-memory doorbells", .timeLimit(.minutes(2)))
 struct DoorbellTests {
     private let pair: Pair
-    private let (taker, ringer): (NodeFabric, NodeFabric)
+    private let taker: NodeFabric
+    private let ringer: NodeFabric
     private let toTaker = PeerSet([Peer(0)])
 
     init() throws {

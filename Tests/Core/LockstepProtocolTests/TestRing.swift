@@ -54,7 +54,8 @@ final class TestRing {
     /// Gives rounds to the committed messages; returns the round after them.
     @discardableResult
     func send(from first: UInt64) -> UInt64 {
-        var (commits, round): ([Commit], UInt64) = ([], first)
+        var commits: [Commit] = []
+        var round = first
         claims.take(into: &commits)
         for commit in commits {
             if commit.isAbandoned {

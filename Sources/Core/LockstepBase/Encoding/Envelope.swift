@@ -48,7 +48,7 @@ extension CallArguments {
         let memory = claim.envelope.memory[(Envelope.margin - byteCount)...]
         var around = WireRoom(lent: UnsafeMutableRawBufferPointer(rebasing: memory))
         around.store(from: room.start, count: room.count)
-        around.count = around.count + blob.count
+        around.count += blob.count
         around.owner = claim
         room = around
     }

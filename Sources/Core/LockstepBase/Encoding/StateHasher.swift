@@ -16,8 +16,10 @@ public struct StateHasher: Sendable {
     private static let failure: UInt8 = 0xFF
     /// Memory on the stack, in which most properties fit.
     private static let scratchSize = 512
-    /// The most that a quick hasher takes: milliseconds of work in a debug build, and a few microseconds in others.
-    private static let (quickElements, quickBytes) = (256, 1 << 14)
+    /// The most elements that a quick hasher takes: milliseconds of work in a debug build, and a few microseconds in others.
+    private static let quickElements = 256
+    /// The most bytes of one property that a quick hasher takes.
+    private static let quickBytes = 1 << 14
 
     /// Makes the hasher of an empty state.
     package init() { keepsFields = false }

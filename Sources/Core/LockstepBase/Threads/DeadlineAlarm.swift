@@ -6,7 +6,8 @@ package struct DeadlineAlarm: Sendable {
 
     /// Makes sure that `ring` runs by `deadline`. It should call ``clear()``, and then set the next deadline.
     package mutating func set(by deadline: Int64, _ ring: @autoclosure () -> @Sendable () -> Void) {
-        guard deadline < pending?.deadline ?? .max else { return }
+        let pendingDeadline = pending?.deadline ?? .max
+        guard deadline < pendingDeadline else { return }
         clear()
         let task = Task { [ring = ring()] in
             try await sleep(for: .nanoseconds(max(0, deadline - now())))

@@ -114,10 +114,10 @@ public struct GroupOptions: Sendable, Hashable {
                 .invalidConfiguration, "`changesKept` is \(changesKept); it must be 1 to \(1 << 24)."
             )
         }
-        guard effectAttemptsMax ?? 1 > 0 else {
+        if let effectAttemptsMax, effectAttemptsMax <= 0 {
             throw LockstepError(
                 .invalidConfiguration,
-                "`effectAttemptsMax` is \(effectAttemptsMax ?? 0); it must be 1 or more, or nil for no limit."
+                "`effectAttemptsMax` is \(effectAttemptsMax); it must be 1 or more, or nil for no limit."
             )
         }
         guard (0..<PollerPartition.count).contains(poller ?? 0) else {

@@ -80,7 +80,9 @@ package struct Rebalancing {
         for from in group.replicas {
             for to in group.spares where incoming[to] < Self.incomingMax {
                 let worth = (gain(group, from: from, to: to), loads[from] - loads[to])
-                if worth > best?.worth ?? (0, .max) { best = (worth, from, to) }
+                // A move without a gain is never made, whatever the gap.
+                let worthToBeat = best?.worth ?? (0, .max)
+                if worth > worthToBeat { best = (worth, from, to) }
             }
         }
         if let best { add(group, from: best.from, to: best.to) }

@@ -34,8 +34,10 @@ public struct ReplicaFigures: Sendable {
 
 /// A lock, a semaphore or an election that is held.
 public struct LockStatus: Sendable, Equatable, Encodable {
-    /// The limits of the locks that a group reports, and of the names in each list of a lock.
-    package static let (countMax, namesMax) = (100, 20)
+    /// The most locks that a group reports.
+    package static let countMax = 100
+    /// The most names in each list of a lock.
+    package static let namesMax = 20
 
     /// The name of the lock.
     public let name: String

@@ -36,7 +36,7 @@ extension MeshLoop {
         switch (message, branch.trunk) {
         case (.branch(let node), nil):
             let caller = connections.first { $0.node?.id == node && $0.called == nil }
-            guard let caller, link.connection.socket?.mayBe(caller.node?.name ?? "") == true else {
+            guard let caller, let name = caller.node?.name, link.connection.socket?.mayBe(name) == true else {
                 throw .malformed("it is of a node that is not connected")
             }
             try prepare(caller)

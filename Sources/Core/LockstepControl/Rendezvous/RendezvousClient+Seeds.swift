@@ -3,7 +3,8 @@ extension RendezvousClient {
     ///
     /// - Throws: ``Rendezvous/TryAgain`` if the node has to search as another incarnation.
     func join(through seeds: SeedCalls) throws -> Rendezvous.Outcome {
-        var (invitation, told): (ClusterID?, Set<UInt64>) = (nil, [])
+        var invitation: ClusterID?
+        var told: Set<UInt64> = []
         while true {
             let news = seeds.news
             if let progress = news.progress { report(progress) }

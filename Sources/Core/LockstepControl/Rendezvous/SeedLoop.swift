@@ -78,7 +78,7 @@ package final class SeedLoop: SocketLoop {
             // A searching node must not wait long for a seed that starts, or for the end of its own waits.
             let ticksPerBeat = discovery.stage.report == nil ? 4 : 1
             nextTick = time + discovery.period / Int64(2 * ticksPerBeat)
-            ticks = ticks + 1
+            ticks += 1
             for seed in network.others { call(seed, at: time) }
             tell(isBeat: ticks % ticksPerBeat == 0)
         } else {

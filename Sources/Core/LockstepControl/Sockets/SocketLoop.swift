@@ -184,7 +184,8 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
     package init(
         of name: String, in cluster: String, listeners: [any ControlListener] = [], logger: Logger
     ) throws(RendezvousError) {
-        (orders, ready) = (try OrderQueue(), try ReadySet())
+        orders = try OrderQueue()
+        ready = try ReadySet()
         self.listeners = listeners
         owner = "\"\(name)\" of cluster \"\(cluster)\" (process \(getpid()))"
         rejections = RejectionLog(logger)

@@ -13,7 +13,10 @@ package final class PollerProgress: Sendable {
 
     /// The poller's activity at the time it was read.
     package struct Snapshot: Sendable, Equatable {
-        fileprivate static let (noShard, replay) = (-1, -2)
+        /// The shard's number while the poller is in no shard.
+        fileprivate static let noShard = -1
+        /// The shard's number while the poller replays a history.
+        fileprivate static let replay = -2
 
         /// The step count, which differs at any later step.
         let steps: UInt64

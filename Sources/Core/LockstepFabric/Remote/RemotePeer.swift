@@ -6,9 +6,10 @@ struct RemotePeer {
     let partitions: PartitionShare
     private let own: Region
     private let mirror: Mirror
-    /// The location of this node's doorbells for the peer in this node's region, and of the peer's doorbells for this
-    /// node in the peer's region.
-    private let (doorbells, theirDoorbells): (RemoteDoorbells, RemoteDoorbells)
+    /// The location of this node's doorbells for the peer, in this node's region.
+    private let doorbells: RemoteDoorbells
+    /// The location of the peer's doorbells for this node, in the peer's region.
+    private let theirDoorbells: RemoteDoorbells
     private var rung: UInt64 = 0
     private var taken: UInt64 = 0
     /// The last doorbell that I rang.

@@ -34,8 +34,10 @@ final class VerbsSender {
     /// The writes for which the queue had no room, oldest first.
     private var backlog: ArraySlice<LateWrite> = []
     private var completed = [lockstep_verbs_completion](repeating: lockstep_verbs_completion(), count: 16)
-    /// The numbers of requests added and completed.
-    private var (added, done): (UInt64, UInt64) = (0, 0)
+    /// The number of requests that were added.
+    private var added: UInt64 = 0
+    /// The number of requests that have completed.
+    private var done: UInt64 = 0
     /// True if the device has given up on the peer or refuses requests: no more data is sent or received.
     private(set) var isBroken = false
 

@@ -14,7 +14,8 @@ package final class VerbsWaker: Sendable {
     init(_ device: VerbsHandle, own: SharedMemoryRegion) throws(FabricError) {
         (channel, descriptor) = try VerbsHandle.channel(on: device)
         wakers = FabricChannel.all(pollers: PollerPartition.count).map { own.waker(of: $0) }
-        var (reader, writer): (Int32, Int32) = (-1, -1)
+        var reader: Int32 = -1
+        var writer: Int32 = -1
         let result = lockstep_wake_pair(&reader, &writer)
         guard result == 0 else {
             throw .system(

@@ -45,9 +45,8 @@ package final class ClientServerLoop: SocketLoop {
         let local = ClientAddress(cluster: cluster, node: handler.node)
         let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
         let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
-        (guest.connection.bytesMax, guest.connection.waitingBytesMax) = (
-            ClientLimit.messageBytesMax(valueLimit), ClientLimit.waitingBytesMax(valueLimit)
-        )
+        guest.connection.bytesMax = ClientLimit.messageBytesMax(valueLimit)
+        guest.connection.waitingBytesMax = ClientLimit.waitingBytesMax(valueLimit)
         admit(guest, limit: ClientLimit.connectionsMax)
     }
 

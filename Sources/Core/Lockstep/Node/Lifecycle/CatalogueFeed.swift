@@ -29,7 +29,7 @@ final class CatalogueFeed: Sendable {
 
     private func publish(_ catalogue: CatalogueState, _ view: View) {
         let readers = state.withLock { state in
-            state.count = state.count + 1
+            state.count += 1
             state.latest = (catalogue, view)
             return state.readers
         }

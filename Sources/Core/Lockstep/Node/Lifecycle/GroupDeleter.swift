@@ -118,7 +118,7 @@ struct GroupDeleter: Sendable {
             if first.round == 0 { try await report(.recorded([])) }
             try await report(first.lacking(manifest?.deleted ?? []))
         }
-        var done = UInt64(0)
+        var done: UInt64 = 0
         var places = [(place: ShardPlace, channel: CallChannel)]()
         while true {
             let (state, view) = try await catalogue.first { state, view in

@@ -117,7 +117,9 @@ extension GroupRegistry {
     ) async throws -> GroupLog? {
         let group = channel.group
         guard channel.options.durability != .inMemory else {
-            guard pollers.log?.store.manifest.groups[group.name]?.end.index ?? 0 > 0 else { return nil }
+            guard let history = pollers.log?.store.manifest.groups[group.name], history.end.index > 0 else {
+                return nil
+            }
             throw LockstepError(
                 .invalidConfiguration,
                 "The data directory has a log of \"\(group)\". Host it with `durability: .everyMember`, or give the group in memory another name."

@@ -46,7 +46,7 @@ final class MemoryWatch: Sendable {
     private func run() {
         // Removing scattered entries frees no whole page, but new entries can take their places. These gaps count as free. Their
         // share is limited, because larger entries would not fit into them.
-        var allocatedAtLimit = nil as Int?
+        var allocatedAtLimit: Int?
         var gapBytes = 0
         for sample in 0... {
             let wakes = sleeper.wakes

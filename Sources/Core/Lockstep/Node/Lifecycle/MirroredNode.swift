@@ -113,8 +113,10 @@ package struct MirroredNode: Sendable {
         let origins = catalogue.durableOrigins
         let awaited = catalogue.complete.contains(view.me.incarnation) ? [] : Array(manifest.groups.keys)
         // A new group that waits for the other members to host it has no entries.
-        let begun = Set(origins.keys).union(awaited).filter {
-            origins[$0] ?? 0 != 0 || manifest.groups[$0]?.stored.vote.origin ?? 0 != 0
+        let begun = Set(origins.keys).union(awaited).filter { name in
+            let agreedOrigin = origins[name] ?? 0
+            let storedOrigin = manifest.groups[name]?.stored.vote.origin ?? 0
+            return agreedOrigin != 0 || storedOrigin != 0
         }
         let survey = Survey(
             expected: begun,

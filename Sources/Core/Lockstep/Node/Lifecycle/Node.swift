@@ -222,7 +222,7 @@ public final class Node: Sendable {
     package var begunDurableGroups: Set<String> {
         let incarnation = lifecycle.incarnation
         let stored = incarnation.registry.pollers.log?.store.manifest.groups ?? [:]
-        var names = Set(stored.keys.filter { stored[$0]?.stored.vote.origin ?? 0 != 0 })
+        var names = Set(stored.filter { $0.value.stored.vote.origin != 0 }.keys)
         if let (catalogue, _) = incarnation.deleter.catalogue.latest {
             for (name, origin) in catalogue.durableOrigins where origin != 0 { names.insert(name) }
         }

@@ -175,7 +175,8 @@ extension Incarnation {
         report.members = view.members
         for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }
         report.changes = await membership.changes
-        (report.silent, report.hearsMajority) = await (membership.silentMembers, membership.asking == nil)
+        report.silent = await membership.silentMembers
+        report.hearsMajority = await membership.asking == nil
         report.tolerance = survey.catalogue?.tolerance(in: view, without: report.silent)
         report.wrongClocks = await membership.wrongClocks.values.sorted { $0.member < $1.member }
         report.quarantines = await membership.quarantines

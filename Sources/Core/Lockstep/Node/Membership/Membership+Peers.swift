@@ -117,8 +117,9 @@ extension Membership {
     /// Lets a candidate follow the views, unless another node has its place.
     func admit(_ candidate: MemberRecord) {
         let node = candidate.incarnation
+        let isPlaceFree = followers[candidate.peer] == nil || followers[candidate.peer] == node
         guard installed?.members.allSatisfy({ $0.peer != candidate.peer || $0 == candidate }) == true,
-            followers[candidate.peer] ?? node == node, let memory = inbox.mirror(of: node)
+            isPlaceFree, let memory = inbox.mirror(of: node)
         else { return rendezvous.mesh.send(.following(false), to: node) }
         followers[candidate.peer] = node
         connect(candidate, memory)

@@ -122,7 +122,8 @@ package final class Probation: Sendable {
             // The node would fail at its first write, and each of its starts would stop the groups for some view changes.
             return .keptOut("This node is on probation, and a write to its disk has failed: \(error)")
         }
-        guard max(own.sync ?? 0, own.echo ?? 0) > margin else { return .admitted }
+        let slowest = max(own.sync ?? 0, own.echo ?? 0)
+        guard slowest > margin else { return .admitted }
         let theirs = await forEach(members) { member -> NodeSpeed? in
             let answer = await self.ask(.askSpeed, of: [member], within: self.answerTimeout * 4)
             if case .speed(let speed)? = answer { return speed } else { return nil }

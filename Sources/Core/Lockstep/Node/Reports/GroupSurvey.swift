@@ -44,9 +44,10 @@ final class GroupSurvey: Sendable {
         var catalogue: CatalogueState?
         /// The last answers about each group, by its shard.
         var groups: [GroupReport?] = []
-        /// The shards that pollers have read since the last reading, and those of them in which a member was behind.
-        var fresh = [Int]()
-        var delayed = [Int]()
+        /// The shards that pollers have read since the last reading.
+        var fresh: [Int] = []
+        /// The fresh shards in which a member was behind.
+        var delayed: [Int] = []
         /// The last resources of the replicas that work without their poller, by shard.
         var apart: [Int: [ResourceUse]] = [:]
         /// The unanswered questions, with the time at which and the look in which they were asked.
@@ -86,9 +87,10 @@ final class GroupSurvey: Sendable {
         let pollers = registry.pollers.all
         let channels = registry.hosted
         let shards = channels.map { $0.shard }
+        let lastShard = shards.last ?? 0
         state.withLock { state in
             while state.pollers.count < pollers.count { state.pollers.append(PollerAnswer()) }
-            while state.groups.count <= shards.last ?? 0 { state.groups.append(nil) }
+            while state.groups.count <= lastShard { state.groups.append(nil) }
             // Deleted groups leave their shards.
             let hosted = Set(shards)
             for shard in state.groups.indices where !hosted.contains(shard) {

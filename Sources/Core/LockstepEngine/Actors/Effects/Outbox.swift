@@ -66,8 +66,10 @@ struct Outbox {
     static let callsMax = 1 << 18
     /// The most external effects that run at once.
     private static let runningMax = 16
-    /// The most calls in one message, and the size after which no further call is added.
-    private static let (batchMax, batchBytes) = (1024, 48 << 10)
+    /// The most calls in one message.
+    private static let batchMax = 1024
+    /// The size of a message after which no further call is added.
+    private static let batchBytes = 48 << 10
     /// The name of the external effects in snapshots and hashes.
     static let name = "lockstep.outbox"
     private static let callsName = "lockstep.calls"
@@ -111,7 +113,7 @@ struct Outbox {
     }
 
     private mutating func append(_ call: Call, to target: GroupID) {
-        callCount = callCount + 1
+        callCount += 1
         digest = digest &+ call.digest
         guard calls[target]?.append(call) == nil else { return }
         calls[target] = [call]
@@ -144,9 +146,9 @@ struct Outbox {
         let before = callCount
         while let call = queue.first, call.place <= done.place, call.place.history == done.place.history {
             if !call.isOfRuntime { places.append(call.place) }
-            callCount = callCount - 1
+            callCount -= 1
             digest = digest &- call.digest
-            callsDone = callsDone + 1
+            callsDone += 1
             queue.removeFirst()
         }
         if !queue.isEmpty { calls[target] = queue }

@@ -377,8 +377,8 @@ public final class LockstepSystem: DistributedActorSystem {
 
 extension DistributedActor {
     fileprivate static func hasOverloads(of name: String) -> Bool {
-        let schema = (self as? any ReplicatedActor.Type)?.schema
-        return schema?.methods.filter { $0.name == name }.count ?? 0 > 1
+        guard let schema = (self as? any ReplicatedActor.Type)?.schema else { return false }
+        return schema.methods.count(where: { $0.name == name }) > 1
     }
 }
 

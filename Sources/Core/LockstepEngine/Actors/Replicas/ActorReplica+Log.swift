@@ -34,8 +34,8 @@ extension ActorReplica: RunnerHost {
         let skipped = skippedEntries.filter { $0.term == term }.map(\.index)
         while let entry = LogEntry(in: entries, at: offset) {
             if index > start, slice?.ends(after: index) == true { break }
-            index = index + 1
-            offset = offset + entry.size
+            index += 1
+            offset += entry.size
             note?.mark(index)
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {

@@ -13,8 +13,10 @@
         private static let firstTimes = 64
         /// The number of calls, by method number.
         private var counts: [UInt32: Int] = [:]
-        /// The beginning of the last check, and the earliest time for the next.
-        private var (began, next) = (Int64(0), Int64.min)
+        /// The time at which the last check began.
+        private var began: Int64 = 0
+        /// The earliest time for the next check.
+        private var next = Int64.min
         let ofLargeStates = LargeStateChecks()
 
         /// True if this call of a method is to be checked.

@@ -4,7 +4,10 @@
 /// one cell probably has exactly one of the keys that differ. A cell has the sum of its elements' hashes h, and the sum of h × k for the
 /// hashes k of their keys. Between two replicas, the second sums then differ by k times the difference of the first.
 struct KeySketch: Codable, Sendable {
-    private static let (rows, levels) = (3, 16)
+    /// The number of independent attempts to isolate a key.
+    private static let rows = 3
+    /// The number of cells in a row. Each cell covers half as many keys as the cell before it.
+    private static let levels = 16
 
     private var sums = [UInt64](repeating: 0, count: rows * levels)
     private var products = [UInt64](repeating: 0, count: rows * levels)

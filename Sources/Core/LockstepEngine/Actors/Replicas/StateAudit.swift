@@ -103,7 +103,8 @@ struct StateAudit {
         properties: [String], isNew: Bool
     ) {
         guard let mine = own.last(where: { $0.version == report.version }) else {
-            if report.version > own.last?.version ?? 0 { early[member] = report }
+            let lastHashed = own.last?.version ?? 0
+            if report.version > lastHashed { early[member] = report }
             return ([], false)
         }
         let properties = mine.differences(from: report).compactMap { names[$0] }.filter { $0 != ignored }.sorted()

@@ -70,7 +70,10 @@ struct BlockLink {
     private var notices: Deque<BlockFrame> = []
     /// The blocks of each message. The messages take turns, so that a short one does not wait for a long one.
     private var blocks: Deque<(id: UInt64, message: SharedBytes, frames: Deque<BlockFrame>)> = []
-    private var (sent, taken) = (0, 0)
+    /// The number of frames that were sent to the peer.
+    private var sent = 0
+    /// The number of the peer's frames that were taken.
+    private var taken = 0
     private var published = (sent: 0, taken: 0)
 
     init(to peer: Peer, from me: Peer, view: UInt64, _ layout: BulkLayout, _ fabric: any Fabric) {

@@ -97,7 +97,7 @@ final class BlockRelay {
             guard links[place].hasWaiting else { continue }
             guard let window = store.window(for: links[place].peer) else { return false }
             if links[place].sendNext(mayBeBlock: inFlight < store.layout.window, through: window, on: fabric) {
-                inFlight = inFlight + 1
+                inFlight += 1
                 idle = 0
                 firstLink = (place + 1) % links.count
             }

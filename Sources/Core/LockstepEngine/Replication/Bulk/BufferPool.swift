@@ -94,6 +94,9 @@ package final class BufferPool: Sendable {
         var isTrimming = false
 
         var bytes: Int { buffers.reduce(0) { $0 + ($1?.size ?? 0) } }
+
+        /// Returns the time at which the buffer of a slot came back; 0 if the slot is empty or its buffer is lent.
+        func returnTime(of slot: Int) -> Int64 { buffers[slot]?.returnedAt ?? 0 }
     }
 
     /// The most bytes of all buffers.
@@ -132,7 +135,7 @@ package final class BufferPool: Sendable {
     private func take(_ needed: Int, _ state: inout State) -> (slot: Int, buffer: Buffer)? {
         // The buffer that was used last comes first, because it is still in the cache.
         var free = state.buffers.indices.filter { isFree($0, &state) }
-            .sorted { state.buffers[$0]?.returnedAt ?? 0 > state.buffers[$1]?.returnedAt ?? 0 }
+            .sorted { state.returnTime(of: $0) > state.returnTime(of: $1) }
         if let slot = free.first(where: { (needed...2 * needed).contains(state.buffers[$0]?.size ?? 0) }) {
             state.buffers[slot]?.returnedAt = nil
             return state.buffers[slot].map { (slot, $0) }
@@ -190,7 +193,7 @@ package final class BufferPool: Sendable {
     private func trim() -> Bool {
         state.withLock { state in
             for slot in state.buffers.indices where isFree(slot, &state) {
-                if state.buffers[slot]?.returnedAt ?? 0 < now() - Self.idleTime.nanoseconds { retire(slot, &state) }
+                if state.returnTime(of: slot) < now() - Self.idleTime.nanoseconds { retire(slot, &state) }
             }
             state.isTrimming = state.bytes > 0
             return state.isTrimming

@@ -53,5 +53,8 @@ final class MappedBuffer: Sendable {
     func retire(after view: UInt64) { lastView.withLock { $0 = min($0 ?? view, view) } }
 
     /// Returns true if a descriptor of a view or of a later one may name the buffer.
-    func isNeeded(from view: UInt64) -> Bool { lastView.withLock { $0 ?? .max >= view } }
+    func isNeeded(from view: UInt64) -> Bool {
+        guard let last = lastView.withLock({ $0 }) else { return true }
+        return last >= view
+    }
 }

@@ -47,7 +47,8 @@ extension CatalogueEntry {
         }
         // Another replica may have failed meanwhile.
         let rest = replicas.subtracting([move.from])
-        return rest.count(where: isStaying) >= plan.replicaCount ?? .max ? rest : replicas
+        guard let wanted = plan.replicaCount, rest.count(where: isStaying) >= wanted else { return replicas }
+        return rest
     }
 
     func way(of node: UInt64) -> CallWay {
@@ -64,8 +65,9 @@ extension CatalogueEntry {
 
     /// Returns the group as a plan of moves needs it; nil if none of its replicas may move now.
     func candidate(named name: String, in view: View) -> Rebalancing.Group? {
+        let isEstablished = durable == nil || durable?.stage == .established
         guard isMovable, move == nil, let count = plan.replicaCount, isSettled(in: view), suspension == nil,
-            durable?.stage ?? .established == .established, case let replicas = view.members.filter(isReplica),
+            isEstablished, case let replicas = view.members.filter(isReplica),
             replicas.count >= count, replicas.allSatisfy({ isStaying($0.incarnation) })
         else { return nil }
         let spares = view.members.filter { $0.role.votes && !isReplica($0) && mayTakeReplica($0.incarnation) }

@@ -310,7 +310,9 @@ package struct DurableEntry: Codable, Sendable {
         if vote.sets.isEmpty { firstVotes = majorityOfDirectories }
         let end = offers.values.map(\.end).max()
         // The log of a new or restored group has no entry from the term of any holder set.
-        needsNewHistory = acceptsLoss || end?.term ?? 0 < vote.sets.first?.id.term ?? .max
+        let lastLoggedTerm = end?.term ?? 0
+        let firstHolderTerm = vote.sets.first?.id.term ?? .max
+        needsNewHistory = acceptsLoss || lastLoggedTerm < firstHolderTerm
         skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
         let longest = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }
         let best = chooseByVerdict(among: longest)

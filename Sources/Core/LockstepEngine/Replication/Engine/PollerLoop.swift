@@ -425,7 +425,8 @@ package final class PollerLoop {
                 guard !poller.isWorkLeft else { break }
                 guard engine.value.isAwaited else { return true }
                 shards.value.noteAwaited(shard)
-                return min(engine.value.deadline ?? .max, delayMeter.deadline) >= sleepLimit
+                let nextDeadline = min(engine.value.deadline ?? .max, delayMeter.deadline)
+                return nextDeadline >= sleepLimit
             }
         }
         // The last turn may have left work that only the thread may do.

@@ -8,7 +8,10 @@ extension SendQueue {
     }
 
     /// True while a task has claimed space in the ring, and has not committed its message.
-    package var isBeingWritten: Bool { state.withLock { ($0.ring?.claims.uncommitted ?? 0) > 0 } }
+    package var isBeingWritten: Bool {
+        let uncommitted = state.withLock { $0.ring?.claims.uncommitted ?? 0 }
+        return uncommitted > 0
+    }
 
     /// The callers of committed messages, of queries, and of calls to all members.
     package var callsInFlight: [InFlight] {

@@ -9,7 +9,7 @@ extension SendQueue {
     {
         guard let header = message.withBytes(CallHeader.init), header.kind.isUpdate else { return nil }
         try message.withBytes(unavailableMethods.check)
-        var staged = nil as BulkStore.Staged?
+        var staged: BulkStore.Staged?
         var views = Set<UInt64>()
         // Parts fail with the right error if the queue refuses calls, or has no ring until the deadline.
         while refusal == nil, now() < caller.deadline {

@@ -28,7 +28,11 @@ extension SendQueue {
     func finishCalls() async throws {
         let pause = Duration.microseconds(200)
         let last = state.withLock { $0.waitersEver }
-        while state.withLock({ $0.waiting.first?.number ?? .max <= last }) || isBeingWritten {
+        var hasEarlierWaiters: Bool {
+            guard let first = state.withLock({ $0.waiting.first?.number }) else { return false }
+            return first <= last
+        }
+        while hasEarlierWaiters || isBeingWritten {
             try await sleep(for: pause)
         }
         for call in callsInFlight { while !call.isAnswered { try await sleep(for: pause) } }

@@ -44,7 +44,7 @@ package final class PastReplicas: Sendable {
         let worker = try state.withLock { state in
             let worker = try state.worker ?? Worker()
             if state.worker == nil { Task { try await endWhenIdle() } }
-            state.unanswered = state.unanswered + 1
+            state.unanswered += 1
             state.worker = worker
             return worker
         }

@@ -37,9 +37,10 @@ struct MessagePart {
         func word(_ index: Int) -> UInt64 {
             UInt64(littleEndian: header.baggage(in: payload).loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self))
         }
-        (id, offset, size, bytes) = (
-            word(0), Int(word(1) & ~Self.extraBit), Int(clamping: word(2)), header.arguments(in: payload)
-        )
+        id = word(0)
+        offset = Int(word(1) & ~Self.extraBit)
+        size = Int(clamping: word(2))
+        bytes = header.arguments(in: payload)
         isExtra = word(1) & Self.extraBit != 0
         guard size <= ValueLimit.range.upperBound + ControlLimit.messageBytesMax, offset <= size - bytes.count else {
             return nil
@@ -54,7 +55,8 @@ struct MessagePart {
     /// - Parameter whole: The header of the whole message.
     func message(of whole: CallHeader) -> CallArguments {
         var message = CallArguments()
-        let (kind, stamp): (CallHeader.Kind, Int64) = whole.kind.isUpdate ? (.part, whole.stamp) : (.readPart, 0)
+        let kind: CallHeader.Kind = whole.kind.isUpdate ? .part : .readPart
+        let stamp = whole.kind.isUpdate ? whole.stamp : 0
         message.begin(CallHeader(kind, method: whole.method, baggageSize: Self.baggageSize, stamp: stamp))
         message.withWriter { writer in
             for word in [id, UInt64(offset) | (isExtra ? Self.extraBit : 0), UInt64(size)] { writer.writeFixed(word) }

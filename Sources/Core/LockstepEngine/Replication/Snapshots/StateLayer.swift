@@ -9,8 +9,10 @@ final class StateLayer {
     private var field: StateFields.Field?
     /// The number of elements of the present property that were read.
     private var offset = 0
-    /// The number of elements that follow in this layer, and then in the layer below.
-    private var (own, unchanged) = (0, 0)
+    /// The number of elements that follow in this layer.
+    private var own = 0
+    /// The number of elements that follow after those, in the layer below.
+    private var unchanged = 0
     private var isRunNext = false
     /// The encoded key or offset of the next unchanged element, until the layer below has reached it.
     private var anchor: [UInt8]?
@@ -76,7 +78,7 @@ final class StateLayer {
         guard let head = field.head else { return try chunks.read { try $0.skip() } }
         if head.tag == .bytes { return _ = try chunks.readBytes(head.reserved(for: 1)) }
         while offset + unchanged < head.count {
-            offset = offset + unchanged
+            offset += unchanged
             unchanged = 0
             if own > 0 { try nextElement { _ in } } else { try readPart() }
         }

@@ -63,7 +63,8 @@ extension GroupLog {
         let reader = reader
         let former = reader.history
         let index = min(reader.history.end.index, applied.load(ordering: .relaxed))
-        guard index > former.signedHead?.position.index ?? 0 else { return }
+        let signedIndex = former.signedHead?.position.index ?? 0
+        guard index > signedIndex else { return }
         do {
             try await NodeLog.read(within: timeout) { [self] in
                 let notes = try signer.sign(upTo: index, in: reader)

@@ -150,7 +150,7 @@ extension LogSession {
             if (queued + count) >> 22 > queued >> 22 { try wait() }
             part = try chunks.read { try $0.read() }
             end = next
-            queued = queued + count
+            queued += count
         }
         guard case .end(end) = part else { throw Self.outOfPlace }
         log.node.logger.info(
@@ -197,7 +197,7 @@ extension LogSession {
                 while bytes < store.segmentBytes, case .record(let start, let end, let count) = part {
                     records.append(LogRecord(start: start, end: end, bytes: try chunks.readBytes(count)))
                     part = try chunks.read { try $0.read() }
-                    bytes = bytes + count
+                    bytes += count
                 }
                 archives.append(try Archive(records, of: reader.history, in: store))
             }

@@ -28,7 +28,9 @@ package struct LoggedState: Sendable {
         }
     }
 
-    fileprivate static let (goesOn, isLast): (UInt8, UInt8) = (1, 2)
+    /// The flags in the last byte of a stored chunk, for the chunk's properties of the same names.
+    fileprivate static let goesOn: UInt8 = 1
+    fileprivate static let isLast: UInt8 = 2
     private static let chunkBytes = 1 << 16
 
     package init(_ header: Header, _ state: CapturedState) {

@@ -350,7 +350,7 @@ package final class NodeLog: Sendable {
         state.withLock { state in
             let isDue = state.gatherers == 0 && !state.mayWait
             let work: [Work] = isDue ? Self.takeBatch(from: &state.queue) : []
-            state.turns = state.turns + 1
+            state.turns += 1
             state.isAsleep = work.isEmpty
             return state.ending == nil ? work : nil
         }

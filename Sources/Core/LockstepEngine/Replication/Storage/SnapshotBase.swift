@@ -31,7 +31,7 @@ struct SnapshotBase: Sendable {
             weight += pieces
             guard let collection = field.collection else { continue }
             revisions[field.name] = collection.revision
-            trackedWeight = trackedWeight + pieces
+            trackedWeight += pieces
         }
         // Deltas follow a whole snapshot, unless a delta was tried in vain or most of the state cannot have any.
         let beginsChain = layers.count == 1 && former?.isFull != false && trackedWeight > weight / 2

@@ -67,7 +67,8 @@ package struct Vote: Sendable, Hashable, Codable {
         origin = origin == 0 ? other.origin : origin
         term = max(term, other.term)
         level = max(level, other.level)
-        if other.promotions ?? 0 > promotions ?? 0 { promotions = other.promotions }
+        let ownPromotions = promotions ?? 0
+        if let otherPromotions = other.promotions, otherPromotions > ownPromotions { promotions = otherPromotions }
         guard let theirs = other.sets.last?.id else { return }
         if sets.last.map({ $0.id < theirs || $0.id == theirs && sets.count > other.sets.count }) ?? true {
             sets = other.sets

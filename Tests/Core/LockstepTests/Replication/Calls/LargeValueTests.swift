@@ -108,7 +108,8 @@ struct LargeValueTests {
                     #expect(try await vault.all.get().map { try $0.value } == [large, large, large])
                     #expect(try await vault.all.has(large).allSatisfy { try $0.value })
                     for member in vaults[0].group.members {
-                        async let (got, has) = (vault.on(member).get(), vault.on(member).has(large))
+                        async let got = vault.on(member).get()
+                        async let has = vault.on(member).has(large)
                         #expect(try await got == large)
                         #expect(try await has)
                     }

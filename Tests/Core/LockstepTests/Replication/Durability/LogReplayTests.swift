@@ -37,7 +37,8 @@ struct LogReplayTests {
                     Diary(actorSystem: $0)
                 }
             }
-            let (whole, part) = try await (replay(until: nil), replay(until: 3))
+            let whole = try await replay(until: nil)
+            let part = try await replay(until: 3)
             #expect(whole == LogReplay.Report(version: 5, stateHashes: [hashes[4], hashes[4]], difference: nil))
             #expect(part == LogReplay.Report(version: 3, stateHashes: [hashes[2], hashes[2]], difference: nil))
             #expect(await code { _ = try await replay(until: 1) } == .historyUnavailable)
