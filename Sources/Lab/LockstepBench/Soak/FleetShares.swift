@@ -25,7 +25,7 @@ final class FleetShares: FleetActivity {
     private static let round: Int64 = 250_000_000
     private static let keysOfRound: UInt64 = 3
     /// The limit on waiting for other parties, which may be in the next round.
-    private static let patience = Duration.milliseconds(300)
+    private static let timeout = Duration.milliseconds(300)
 
     init(_ coordination: Coordination, of node: Node) {
         self.coordination = coordination
@@ -152,7 +152,7 @@ final class FleetShares: FleetActivity {
             "\(round)", parties: FleetCall.parties, departure: round % 2 == 0 ? .breaks : .isForgotten)
         try await client.tell(FleetCall(part: .barrier, action: .arrive, name: round)) {
             do {
-                return FleetAnswer(output: try await barrier.wait(timeout: Self.patience))
+                return FleetAnswer(output: try await barrier.wait(timeout: Self.timeout))
             } catch let error as LockstepError where error.code == .broken {
                 // This error proves that the party was not released.
                 return FleetAnswer()
@@ -163,7 +163,7 @@ final class FleetShares: FleetActivity {
     private func workTogether(_ round: UInt64, _ client: FleetClient) async throws {
         let barrier = try coordination.doubleBarrier("\(round)", parties: FleetCall.parties)
         let asked = client.begin(FleetCall(part: .doubleBarrier, action: .arrive, name: round))
-        let done = try await barrier.run(timeout: Self.patience) {
+        let done = try await barrier.run(timeout: Self.timeout) {
             client.end(asked)
             await Self.linger()
             return client.begin(FleetCall(part: .doubleBarrier, action: .end, name: round))
@@ -179,7 +179,7 @@ final class FleetShares: FleetActivity {
             }
         } else {
             try await client.tell(FleetCall(part: .latch, action: .wait, name: round)) {
-                try await latch.wait(timeout: Self.patience)
+                try await latch.wait(timeout: Self.timeout)
                 return FleetAnswer()
             }
         }
@@ -239,7 +239,7 @@ final class FleetShares: FleetActivity {
     // MARK: - Queues
 
     private func offerOrTake(_ client: FleetClient) async throws {
-        guard Bool.random() else { return try await take(client, within: Self.patience, mayFail: true) }
+        guard Bool.random() else { return try await take(client, within: Self.timeout, mayFail: true) }
         let item = client.unique()
         try await client.tell(FleetCall(part: .queue, action: .offer, name: 0, argument: item)) {
             try await jobs.add(item)

@@ -80,8 +80,10 @@ package struct SoakCommand: ParsableCommand {
 
     @OptionGroup var output: ReportOutput
 
-    /// The lifetime of one cluster.
-    private static let seconds = 20.0
+    /// The members' `failureTimeout` with `--hosts`, in milliseconds.
+    private static let defaultFailureTimeout = 100
+    /// The client processes of the soaks that have any on this host.
+    private static let clients = 2
 
     private var members: Int { size ?? (durable || rolling ? 3 : 5) }
 
@@ -122,96 +124,77 @@ package struct SoakCommand: ParsableCommand {
     package func run() throws {
         Interruption.watch()
         let seed = seed ?? UInt64(UInt32.random(in: .min ... .max))
-        let report: any SoakResult =
-            if let hosts { try soak(hosts: hosts, from: seed) } else if rolling { try soakRolling() } else if durable {
+        let report =
+            if let hosts {
+                try soakHosts(hosts, from: seed)
+            } else if rolling {
+                try soakRolling(from: seed)
+            } else if durable {
                 try soakDurable(from: seed)
             } else {
-                try soak(from: seed)
+                try soakInWaves(from: seed)
             }
         try output.write(report)
         if report.violation != nil { throw ProgramExit.failure }
     }
 
-    private func soak(hosts: Int, from first: UInt64) throws -> HostSoakReport {
-        var setup = HostSoakReport.Setup(hosts: hosts)
-        if !only.isEmpty { setup.kinds = only }
-        if let failureTimeout { setup.failureTimeout = failureTimeout }
-        let report = HostSoakReport(setup, seed: first)
-        let progress = ProgressLine()
-        defer { progress.clear() }
-        func isOver() -> Bool { faults.map { report.faults.count >= $0 } ?? (report.seconds >= 60 * minutes) }
-        repeat {
-            let run = try HostSoakRun(seed: first &+ report.clusters, reportingTo: report)
-            report.clusters += 1
-            try run.run(faults: min(HostSoakReport.faultsPerCluster, (faults ?? .max) - report.faults.count)) {
-                progress.show("\(report.seconds.fixed(0)) s: \(report.faults.count) faults")
-                return isOver()
-            }
-        } while !isOver() && report.violation == nil
+    // MARK: - Kinds of soaks
+
+    private func soakInWaves(from seed: UInt64) throws -> SoakReport {
+        // On a busy host, live members may be suspected.
+        let setup = Fleet.Setup(
+            members: members, pollers: pollers, tolerated: [FleetWorker.excluded], sharesMore: coordination,
+            mixesCalls: true, clients: Self.clients, isOverTCP: tcp, usesCanary: canary)
+        let report = SoakReport(.members(members), counting: WaveCluster.counts, seed: seed, options: fleetOptions)
+        try Soak(limit: limit, report: report).run { try WaveCluster(setup, seed: $0, reportingTo: report) }
         return report
     }
 
-    private func soakRolling() throws -> RollingSoak {
-        let soak = try RollingSoak(members: members, pollers: pollers, isOverTCP: tcp, isDurable: durable)
-        let progress = ProgressLine()
-        defer { progress.clear() }
-        try soak.run {
-            progress.show("\(soak.seconds.fixed(0)) s: \(soak.restarts) rolling restarts")
-            return restarts.map { soak.restarts >= $0 } ?? (soak.seconds >= 60 * minutes)
+    private func soakDurable(from seed: UInt64) throws -> SoakReport {
+        let report = SoakReport(.members(members), counting: DurableCluster.counts, seed: seed, options: fleetOptions)
+        try Soak(limit: limit, report: report).run {
+            try DurableCluster(seed: $0, members: members, pollers: pollers, reportingTo: report)
         }
-        return soak
-    }
-
-    private func soakDurable(from first: UInt64) throws -> DurableSoakReport {
-        let report = DurableSoakReport(seed: first)
-        let progress = ProgressLine()
-        defer { progress.clear() }
-        func isOver() -> Bool { restarts.map { report.restarts >= $0 } ?? (report.seconds >= 60 * minutes) }
-        var seed = first
-        repeat {
-            try DurableSoakRun(seed: seed, members: members, pollers: pollers, reportingTo: report).run {
-                progress.show("\(report.seconds.fixed(0)) s: \(report.restarts) restarts of all")
-                return isOver()
-            }
-            seed &+= 1
-        } while !isOver() && report.violation == nil
         return report
     }
 
-    private func soak(from first: UInt64) throws -> SoakReport {
-        let options =
-            (pollers == 1 ? "" : " --pollers \(pollers)") + (coordination ? " --coordination" : "")
-            + (tcp ? " --tcp" : "") + (canary ? " --canary" : "")
-        var report = SoakReport(members: members, seed: first, options: options)
-        let progress = ProgressLine()
-        defer { progress.clear() }
-        let start = ContinuousClock.now
-        let end = ContinuousClock.now + .seconds(60 * minutes)
-        repeat {
-            let run = try SoakRun(
-                seed: first &+ report.clusters, members: members, pollers: pollers, sharesMore: coordination,
-                isOverTCP: tcp, usesCanary: canary)
-            do {
-                let verdict = try run.run(until: min(end, .now + .seconds(Self.seconds))) { counts in
-                    let seconds = (.now - start) / .seconds(1)
-                    progress.show("\(seconds.fixed(0)) s: \((report.counts + counts).text)")
-                }
-                report.add(run.counts, story: run.story, verdict)
-            } catch let failure as ProgramFailure {
-                report.add(run.counts, story: run.story, violation: failure.description)
-            }
-        } while .now < end && report.violation == nil
-        report.seconds = (.now - start) / .seconds(1)
+    private func soakRolling(from seed: UInt64) throws -> SoakReport {
+        var setup = Fleet.Setup(
+            members: members, pollers: pollers, mixesCalls: true, clients: Self.clients, isOverTCP: tcp,
+            dataFolder: durable ? try TemporaryFolder() : nil)
+        setup.isStrict = true
+        let report = SoakReport(.members(members), counting: RollingCluster.counts, seed: seed, options: fleetOptions)
+        try Soak(limit: limit, report: report).run { _ in try RollingCluster(setup, reportingTo: report) }
         return report
     }
-}
 
-/// The report of any kind of soak.
-private protocol SoakResult: PrintableReport {
-    var violation: String? { get }
-}
+    private func soakHosts(_ hosts: Int, from seed: UInt64) throws -> SoakReport {
+        let setup = HostCluster.Setup(
+            hosts: hosts, kinds: only.isEmpty ? HostFault.allCases : only,
+            failureTimeout: failureTimeout ?? Self.defaultFailureTimeout, faults: faults)
+        var options = ["--hosts", "\(hosts)", "--faults", "\(HostCluster.faultsMax)"]
+        if !only.isEmpty { options += ["--only"] + only.map(\.rawValue) }
+        if let failureTimeout { options += ["--failure-timeout", "\(failureTimeout)"] }
+        let report = SoakReport(.hosts(hosts), counting: HostCluster.counts, seed: seed, options: options)
+        try Soak(limit: limit, report: report).run { try HostCluster(setup, seed: $0, reportingTo: report) }
+        return report
+    }
 
-extension SoakReport: SoakResult {}
-extension RollingSoak: SoakResult {}
-extension DurableSoakReport: SoakResult {}
-extension HostSoakReport: SoakResult {}
+    private var limit: Soak.Limit {
+        if let faults { return .count(.faults, UInt64(faults)) }
+        if let restarts { return .count(.restarts, UInt64(restarts)) }
+        return .seconds(60 * minutes)
+    }
+
+    /// The options that shape a cluster on this host, as they are written.
+    private var fleetOptions: [String] {
+        var words = ["--members", "\(members)"]
+        if pollers != 1 { words += ["--pollers", "\(pollers)"] }
+        if coordination { words.append("--coordination") }
+        if tcp { words.append("--tcp") }
+        if canary { words.append("--canary") }
+        if durable { words.append("--durable") }
+        if rolling { words.append("--rolling") }
+        return words
+    }
+}

@@ -1,109 +1,140 @@
 import LockstepConsole
 import LockstepFleet
 
-/// The results of a soak.
-struct SoakReport {
-    let members: Int
-    /// The seed of the first cluster.
-    let seed: UInt64
-    /// Other options of the soak, as they are written.
-    let options: String
-    var seconds = 0.0
-    private(set) var clusters: UInt64 = 0
-    private(set) var counts = SoakCounts()
-    private(set) var acknowledged: UInt64 = 0
-    private(set) var lost: UInt64 = 0
-    private(set) var duplicated: UInt64 = 0
-    /// The number of results and answers given to callers that differ from the replicas'.
-    private(set) var wrong: UInt64 = 0
-    /// The number of coordination calls checked.
-    private(set) var checked: UInt64 = 0
-    /// The violation found in the last cluster, if any.
-    private(set) var violation: String?
-    private var story: [String] = []
+/// The events and the verdicts of all clusters of a soak.
+final class SoakReport: PrintableReport {
+    /// The size of the clusters, as the heading and the JSON give it.
+    enum Size {
+        case members(Int)
+        case hosts(Int)
+    }
 
-    init(members: Int, seed: UInt64, options: String = "") {
-        self.members = members
+    private let size: Size
+    /// The counts that this kind of soak reports. The progress line shows the first.
+    private let reported: [SoakCount]
+    /// The seed of the first cluster. Each further cluster has the next.
+    private let seed: UInt64
+    /// The options that repeat a cluster, except for `--seed`.
+    private let options: [String]
+    private let start = ContinuousClock.now
+    private var clusters: UInt64 = 0
+    private var counts: [SoakCount: UInt64] = [:]
+
+    /// The promise that the last cluster broke; nil if all were kept.
+    var violation: String?
+    /// The last events of the current cluster.
+    private(set) var story: [String] = []
+    /// The folder with the files of the cluster that failed.
+    var keptFolder: String?
+
+    /// With `--rolling`, the longest time from a SIGTERM to the end of its process.
+    var longestLeave: Duration?
+    /// With `--durable`, the reason why no small file system could be mounted.
+    var mountFailure: String?
+    /// With `--hosts`, how the clusters came back.
+    var recoveries: HostRecoveries?
+
+    /// The most events that a report keeps: all those of a durable cluster, and the last waves of the others.
+    private static let storyMax = 120
+
+    init(_ size: Size, counting reported: [SoakCount], seed: UInt64, options: [String]) {
+        self.size = size
+        self.reported = reported
         self.seed = seed
         self.options = options
     }
 
-    /// Adds a cluster that came to its end.
-    mutating func add(_ counts: SoakCounts, story: [String], _ verdict: FleetVerdict) {
-        add(counts, story: story, violation: verdict.isGood ? nil : verdict.sentence)
-        acknowledged += verdict.acknowledged
-        lost += verdict.lost
-        duplicated += verdict.duplicated
-        wrong += verdict.wrong
-        checked += verdict.checked
+    var seconds: Double { (.now - start) / .seconds(1) }
+
+    subscript(count: SoakCount) -> UInt64 {
+        get { counts[count, default: 0] }
+        set { counts[count] = newValue }
     }
 
-    /// Adds a cluster, with its violation if it had one.
-    mutating func add(_ counts: SoakCounts, story: [String], violation: String?) {
+    /// Counts one more cluster, and returns its seed.
+    func beginCluster() -> UInt64 {
         clusters += 1
-        self.counts = self.counts + counts
-        self.violation = violation
-        self.story = story
+        story = []
+        return currentSeed
     }
 
-    // MARK: - Output
+    /// Records an event of the current cluster.
+    func tell(_ event: String) { story = (story + [event]).suffix(Self.storyMax) }
 
-    var json: JSONObject {
-        [
-            "seconds": seconds,
-            "members": members,
-            "seed": seed,
-            "clusters": clusters,
-            "kills": counts.kills,
-            "stops": counts.stops,
-            "leaves": counts.leaves,
-            "joins": counts.joins,
-            "cuts": counts.cuts,
-            "falseSuspicions": counts.falseSuspicions,
-            "acknowledged": acknowledged,
-            "lost": lost,
-            "duplicated": duplicated,
-            "wrong": wrong,
-            "checked": checked,
-            "violation": violation,
-            "failedSeed": violation.map { _ in failedSeed },
-        ]
+    /// Appends the state in which a failed cluster was found. No event is dropped for it.
+    func addEvidence(_ lines: [String]) { story += lines }
+
+    /// Adds the verdict on a cluster that came to its end.
+    func add(_ verdict: FleetVerdict) {
+        self[.acknowledged] += verdict.acknowledged
+        self[.lost] += verdict.lost
+        self[.duplicated] += verdict.duplicated
+        self[.wrong] += verdict.wrong
+        self[.checked] += verdict.checked
+        if !verdict.isGood { violation = verdict.sentence }
     }
+
+    private var currentSeed: UInt64 { seed &+ clusters &- 1 }
+
+    // MARK: - Text
+
+    var progress: String { "\(seconds.fixed(0)) s: \(self[reported[0]].grouped) \(reported[0].title)" }
 
     var text: String {
-        let clusters = clusters == 1 ? "one cluster" : "\(clusters.spelled) clusters"
-        let summary = "\(clusters.capitalizedFirst) in \(seconds.fixed(0)) s, with \(counts.text).\n" + suspicions
-        guard let violation else {
-            return """
-                \(summary)\
-                \(acknowledged.grouped) updates were acknowledged, and each was on every replica of its cluster exactly once.
-                \(histories)
-                """
+        let table = rows.map { "  " + $0.title.rightPadded(to: 34) + $0.value.leftPadded(to: 12) }
+        return ([heading] + table + notes + conclusion).map { $0 + "\n" }.joined()
+    }
+
+    private var heading: String {
+        let number = clusters == 1 ? "One cluster" : "\(clusters.spelled.capitalizedFirst) clusters"
+        let place =
+            switch size {
+            case .members(let count): "of \(count) members"
+            case .hosts(let count): "on \(count) hosts"
+            }
+        return "\(number) \(place), for \(seconds.fixed(0)) s from seed \(seed):"
+    }
+
+    private var rows: [(title: String, value: String)] {
+        var rows = reported.map { (title: $0.title, value: self[$0].grouped) }
+        if let longestLeave { rows.append(("longest leave", "\((longestLeave / .milliseconds(1)).fixed(0)) ms")) }
+        if let recoveries { rows += recoveries.rows }
+        return rows
+    }
+
+    private var notes: [String] {
+        var notes = recoveries?.notes ?? []
+        if self[.falseSuspicions] > 0 {
+            notes.append("This host is too busy for the time in which a member has to answer.")
         }
-        return """
-            \(summary)\
-            The cluster with the seed \(failedSeed) went wrong. \(violation)
-            What happened last in it:
-            \(story.joined(separator: "\n"))
-            To see it again, perhaps: lockstep-lab soak --members \(members) --seed \(failedSeed)\(options)
-
-            """
+        if let mountFailure { notes.append("No disk was filled: this user cannot mount a tmpfs (\(mountFailure)).") }
+        return notes
     }
 
-    private var histories: String {
-        guard checked > 0 else { return "" }
-        return "\(checked.grouped) calls of locks, barriers, queues and the like saw what those promise.\n"
+    private var conclusion: [String] {
+        guard let violation else { return ["Every answered update is on every replica exactly once."] }
+        var lines = story + ["The cluster with the seed \(currentSeed) went wrong. \(violation)"]
+        if let keptFolder { lines.append("Its files are in \(keptFolder).") }
+        let command = ["lockstep-lab", "soak"] + options + ["--seed", "\(currentSeed)"]
+        return lines + ["The same faults again: \(command.joined(separator: " "))"]
     }
 
-    private var suspicions: String {
-        guard counts.falseSuspicions > 0 else { return "" }
-        let times = counts.falseSuspicions == 1 ? "Once" : "\(counts.falseSuspicions.spelled.capitalizedFirst) times"
-        return """
-            \(times) a member was left out to which nothing was done: \
-            this host is too busy for the time in which a member has to answer.
+    // MARK: - JSON
 
-            """
+    var json: JSONObject {
+        let hasFailed = violation != nil
+        var members: [(String, any Encodable)] = [
+            ("seconds", seconds), ("seed", seed), ("clusters", clusters), ("violation", violation),
+            ("failedSeed", hasFailed ? currentSeed : nil), ("story", hasFailed ? story : []), ("folder", keptFolder),
+        ]
+        switch size {
+        case .members(let count): members.append(("members", count))
+        case .hosts(let count): members.append(("hosts", count))
+        }
+        for count in reported { members.append((count.rawValue, self[count])) }
+        if reported.contains(.fullDisks) { members.append(("mountFailure", mountFailure)) }
+        if let longestLeave { members.append(("longestLeaveSeconds", longestLeave / .seconds(1))) }
+        if let recoveries { members += recoveries.jsonMembers }
+        return JSONObject(members: members)
     }
-
-    private var failedSeed: UInt64 { seed &+ clusters &- 1 }
 }

@@ -140,10 +140,8 @@ struct HostCheckTests {
 
     @Test("The report has the median and the worst time to the first answer, and a missed goal is no violation")
     func reportHasGoals() throws {
-        let report = HostSoakReport(HostSoakReport.Setup(hosts: 5), seed: 1)
-        for time in [2_000_000_000, nil, 100_000_000, 400_000_000] as [UInt64?] {
-            report.addWave(firstAnswer: time, allAnswered: 0)
-        }
+        let report = SoakReport(.hosts(5), counting: HostCluster.counts, seed: 1, options: [])
+        report.recoveries = HostRecoveries(firstAnswers: [2_000_000_000, 100_000_000, 400_000_000])
         let line = try report.json.line()
         let goals = """
             "goals":[{"name":"median time to the first answer","value":0.4,"bound":1.5,"met":true},\

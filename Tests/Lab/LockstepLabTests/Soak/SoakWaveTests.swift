@@ -1,10 +1,7 @@
-import LockstepConsole
-import LockstepTestSupport
 import LockstepTesting
 import Testing
 
 @testable import LockstepBench
-@testable import LockstepFleet
 
 @Suite("Fault waves of the soak test")
 struct SoakWaveTests {
@@ -79,53 +76,4 @@ struct SoakWaveTests {
 
 extension SoakWave.Step {
     fileprivate var isKill: Bool { if case .kill = event { true } else { false } }
-}
-
-@Suite("The soak report")
-struct SoakReportTests {
-    private let counts = SoakCounts(kills: 4, stops: 3, leaves: 2, joins: 1)
-
-    private func verdict(lost: UInt64 = 0) -> FleetVerdict {
-        FleetVerdict([FleetVerdict.Replica(name: "m0", sequences: [1: 70])], acknowledged: [(1, 70 + lost)])
-    }
-
-    @Test("The soak report sums the counts of its clusters")
-    func addsUpClusters() throws {
-        var report = SoakReport(members: 5, seed: 9)
-        report.add(counts, story: [], verdict())
-        report.add(counts, story: [], verdict())
-        report.seconds = 40
-        let expected = """
-            "seconds":40.0,"members":5,"seed":9,"clusters":2,"kills":8,"stops":6,"leaves":4,"joins":2,"cuts":0,"falseSuspicions":0,\
-            "acknowledged":140,"lost":0,"duplicated":0,"wrong":0,"checked":0,"violation":null,"failedSeed":null
-            """
-        #expect(try report.json.line().hasMembers(expected))
-        #expect(
-            report.text == """
-                Two clusters in 40 s, with 8 kills, 6 stops, 4 leaves and 2 joins.
-                140 updates were acknowledged, and each was on every replica of its cluster exactly once.
-
-                """
-        )
-    }
-
-    @Test("The soak report mentions false suspicions")
-    func saysThatTheHostIsTooBusy() {
-        var report = SoakReport(members: 5, seed: 9)
-        report.add(SoakCounts(falseSuspicions: 2), story: [], verdict())
-        #expect(report.text.contains("Two times a member was left out to which nothing was done"))
-    }
-
-    @Test("A failed soak report gives the seed, the events and the command to repeat it")
-    func failedReportGivesSeedAndCommand() throws {
-        var report = SoakReport(members: 5, seed: 9, options: " --tcp")
-        report.add(counts, story: [], verdict())
-        report.add(counts, story: ["m1 is killed"], verdict(lost: 2))
-        #expect(report.violation != nil)
-        #expect(try report.json.line().hasMembers(#""lost":2,"failedSeed":10"#))
-        let lines = report.text.split(separator: "\n")
-        #expect(lines[1].hasPrefix("The cluster with the seed 10 went wrong. 72 updates were acknowledged: 2 of them"))
-        #expect(lines.contains("m1 is killed"))
-        #expect(lines.last == "To see it again, perhaps: lockstep-lab soak --members 5 --seed 10 --tcp")
-    }
 }

@@ -5,10 +5,24 @@ import LockstepFleet
 import LockstepTesting
 
 /// One cluster of `lockstep-lab soak --hosts`: waves of faults, after each of which the cluster must come back by itself.
-final class HostSoakRun {
+final class HostCluster: SoakCluster {
+    struct Setup {
+        var hosts: Int
+        var kinds: [HostFault]
+        /// The members' `failureTimeout`, in milliseconds.
+        var failureTimeout: Int
+        /// The number of faults after which the soak ends; nil if it ends after a time.
+        var faults: Int?
+    }
+
+    static let counts: [SoakCount] = [.faults, .waves, .outages, .acknowledged]
+    /// The number of faults after which the next cluster begins, with the next seed.
+    static let faultsMax = 125
+
+    private let setup: Setup
     private var plan: HostPlan
     private let layout: HostLayout
-    private let report: HostSoakReport
+    private let report: SoakReport
     private let network: HostNetwork
     private let folder: TemporaryFolder
     /// The file with the events and with the logs of all processes.
@@ -19,20 +33,24 @@ final class HostSoakRun {
     private var history = JournalHistory()
     /// The answered updates since the start of the wave.
     private var recentUpdates: [JournalAnswer] = []
-    private var story: [String] = []
+    private var faultsLeft: Int
+    /// The recoveries of the whole soak so far, which ``finish()`` gives back to the report.
+    private var recoveries: HostRecoveries
 
     private static let cluster = "soak"
     /// The time after which a cluster is stuck. It exceeds `callTimeout`, so a call that hangs counts as a slow recovery.
-    private static let patience = Duration.seconds(40)
+    private static let recoveryTimeout = Duration.seconds(40)
     /// The time between SIGTERM and SIGKILL, as a supervisor has one.
     private static let grace = Duration.seconds(1)
     /// The shortest time without an answered update that counts as an outage, in nanoseconds.
     private static let outageMin: UInt64 = 250_000_000
-    private static let storyMax = 60
 
-    init(seed: UInt64, reportingTo report: HostSoakReport) throws {
+    init(_ setup: Setup, seed: UInt64, reportingTo report: SoakReport) throws {
+        self.setup = setup
         self.report = report
-        plan = HostPlan(hosts: report.setup.hosts, kinds: report.setup.kinds, seed: seed)
+        recoveries = report.recoveries ?? HostRecoveries()
+        faultsLeft = min(Self.faultsMax, (setup.faults ?? .max) - recoveries.faults.count)
+        plan = HostPlan(hosts: setup.hosts, kinds: setup.kinds, seed: seed)
         layout = plan.layout
         network = try HostNetwork(machines: layout.machines)
         folder = try TemporaryFolder()
@@ -48,28 +66,36 @@ final class HostSoakRun {
         for process in processes.values { process.child.waitForExit() }
     }
 
-    /// Plays up to `faults` faults, or until `isOver` returns true, and adds the results to the report.
-    func run(faults: Int, until isOver: () -> Bool) throws {
-        do {
-            let survivor = layout.survivor.map { ", and \(layout.name(of: $0)) is never ended" } ?? ""
-            tell("The seeds are \(layout.names(of: layout.seeds))\(survivor).")
-            // A directory is a voter from the time at which its node first takes part, so all begin together.
-            try recover(starting: layout.machines)
-            var left = faults
-            while left > 0, !isOver() {
-                let wave = plan.nextWave(limit: left)
-                left -= wave.faults.count
-                report.faults += wave.faults
-                try play(wave)
-                try measure(from: recover(starting: wave.starts))
-            }
-            try recover(starting: layout.hosts.filter { processes[$0] == nil })
-            try checkReplicas()
-        } catch let failure as ProgramFailure {
-            folder.isKept = true
-            report.fail(failure.description, details: story + whereabouts(), folder: folder.path)
-        }
-        report.acknowledged += history.updates
+    func start() throws {
+        let survivor = layout.survivor.map { ", and \(layout.name(of: $0)) is never ended" } ?? ""
+        tell("The seeds are \(layout.names(of: layout.seeds))\(survivor).")
+        // A directory is a voter from the time at which its node first takes part, so all begin together.
+        try recover(starting: layout.machines)
+    }
+
+    func playRound() throws {
+        let wave = plan.nextWave(limit: faultsLeft)
+        faultsLeft -= wave.faults.count
+        recoveries.faults += wave.faults
+        report[.faults] += UInt64(wave.faults.count)
+        try play(wave)
+        try measure(from: recover(starting: wave.starts))
+    }
+
+    var isSpent: Bool { faultsLeft <= 0 }
+
+    func check() throws {
+        try recover(starting: layout.hosts.filter { processes[$0] == nil })
+        try checkReplicas()
+    }
+
+    func finish() {
+        report[.acknowledged] += UInt64(history.updates)
+        report.recoveries = recoveries
+        guard report.violation != nil else { return }
+        folder.isKept = true
+        report.keptFolder = folder.path
+        report.addEvidence(whereabouts())
     }
 
     // MARK: - Faults
@@ -116,7 +142,7 @@ final class HostSoakRun {
             "cluster": Self.cluster, "name": name, "expecting": "\(layout.hosts.count)", "parent": "\(getpid())",
             "number": "\(startedEver)", "seeds": layout.seeds.map(address).joined(separator: ","),
             "listen": layout.hosts.contains(machine) ? address(of: machine) : "", "data": "\(folder.path)/\(name)",
-            "timeout": "\(report.setup.failureTimeout)",
+            "timeout": "\(setup.failureTimeout)",
         ])
         processes[machine] = HostProcess(
             name: name, child: try network.start([JournalProcess.command] + words, on: machine))
@@ -136,14 +162,14 @@ final class HostSoakRun {
         for machine in machines { try start(machine) }
         let healed = UInt64(lockstep_monotonic_ns())
         var waiting: [Int] { processes.filter { !$0.value.isServed(since: healed) }.map(\.key) }
-        if try wait(for: Self.patience, until: { waiting.isEmpty }) { return healed }
+        if try wait(for: Self.recoveryTimeout, until: { waiting.isEmpty }) { return healed }
         // A wrong answer is worse than a node that waits, so it is reported instead.
         try history.checkOrder()
-        report.isStuck = true
+        recoveries.isStuck = true
         throw ProgramFailure(
             """
             The cluster is stuck: \(layout.names(of: layout.hosts.filter { processes[$0] != nil })) have run and reached \
-            each other for \(Self.patience), and no update of \(layout.names(of: waiting)) was answered.
+            each other for \(Self.recoveryTimeout), and no update of \(layout.names(of: waiting)) was answered.
             """)
     }
 
@@ -152,14 +178,19 @@ final class HostSoakRun {
         let all = UInt64(lockstep_monotonic_ns()) - healed
         let first = recentUpdates.filter { $0.began > healed }.map(\.ended).min() ?? healed
         let last = recentUpdates.map(\.ended).filter { $0 <= healed }.max() ?? 0
-        report.addWave(firstAnswer: first - last >= Self.outageMin ? first - healed : nil, allAnswered: all)
+        report[.waves] += 1
+        recoveries.allAnswered = max(recoveries.allAnswered, all)
+        if first - last >= Self.outageMin {
+            report[.outages] += 1
+            recoveries.firstAnswers.append(first - healed)
+        }
         tell(
             "    the first answer came after \((first - healed).asNanoseconds), and all had one after \(all.asNanoseconds)"
         )
         for process in processes.values {
             if let footprint = Footprint(of: process.child.id) { process.footprints.append(footprint) }
             guard let growth = Footprint.growth(of: process.footprints) else { continue }
-            report.growth = growth.union(report.growth ?? growth)
+            recoveries.growth = growth.union(recoveries.growth ?? growth)
             guard growth.isLeak else { continue }
             throw ProgramFailure(
                 "\(process.name) leaks: in \(process.footprints.count) waves it grew by \(growth.text).")
@@ -178,7 +209,7 @@ final class HostSoakRun {
     // MARK: - Waiting
 
     private func wait(until isSo: () -> Bool, or complaint: String) throws {
-        guard try wait(for: Self.patience, until: isSo) else { throw ProgramFailure(complaint) }
+        guard try wait(for: Self.recoveryTimeout, until: isSo) else { throw ProgramFailure(complaint) }
     }
 
     /// Reads the processes' output for a time, or until a condition holds. Returns true if the condition holds.
@@ -213,11 +244,12 @@ final class HostSoakRun {
     // MARK: - Evidence
 
     private func tell(_ line: String) {
-        story = (story + [line]).suffix(Self.storyMax)
+        report.tell(line)
         log(line)
     }
 
     private func log(_ line: String) {
+        // A lost line only makes the evidence shorter, and the verdict does not depend on it.
         try? logFile.write(contentsOf: Data("\(report.seconds.fixed(3)) \(line)\n".utf8))
     }
 

@@ -1,12 +1,16 @@
 import Glibc
-import LockstepConsole
 import LockstepFleet
 import LockstepLog
 import LockstepTesting
 
 /// One durable cluster of a soak. Each round has a fault of some members, and then a restart of all.
-final class DurableSoakRun {
-    private let report: DurableSoakReport
+final class DurableCluster: SoakCluster {
+    static let counts: [SoakCount] = [
+        .restarts, .partialKills, .recoveryKills, .damages, .fullDisks, .exclusions, .acknowledged, .lost, .duplicated,
+        .wrong,
+    ]
+
+    private let report: SoakReport
     private let folder: TemporaryFolder
     private let fleet: Fleet
     /// The file system of the first member; nil if this user cannot mount one.
@@ -15,11 +19,12 @@ final class DurableSoakRun {
     private var random: SeededRandom
     /// The kinds of damage that remain to be applied before any is repeated.
     private var damages: [DirectoryDamage] = []
+    private var round = 0
 
     /// The ledger and its parent keep a record of every process, so a cluster cannot go on forever.
     private static let roundsMax = 25
 
-    init(seed: UInt64, members: Int, pollers: Int, reportingTo report: DurableSoakReport) throws {
+    init(seed: UInt64, members: Int, pollers: Int, reportingTo report: SoakReport) throws {
         let folder = try TemporaryFolder()
         let names = (0..<members).map(Fleet.name)
         var small: SmallFileSystem?
@@ -29,32 +34,32 @@ final class DurableSoakRun {
         self.names = names
         self.small = small
         random = SeededRandom(seed: seed)
-        report.story = ["A cluster begins with --seed \(seed)."]
         fleet = try Fleet(
             Fleet.Setup(
                 members: members, pollers: pollers, tolerated: [FleetWorker.excluded], mixesCalls: true,
                 dataFolder: folder))
     }
 
-    /// Runs at least one round, and adds the verdict to the report.
-    func run(until isOver: () -> Bool) throws {
-        do {
-            try fleet.restore()
-            for round in 0..<Self.roundsMax {
-                try work()
-                if round % 8 == 2, let small { try fill(small) } else { try killSome(1 + round % 2) }
-                try work()
-                try restartAll(damaging: round % 2 == 0, interrupting: round % 3 == 1)
-                if isOver() { break }
-            }
-            report.add(try fleet.conclude())
-        } catch  where !(error is ProgramExit) {
-            report.violation = "\(error)"
-        }
-        report.exclusions += fleet.unexpectedEnds
+    func start() throws { try fleet.restore() }
+
+    func playRound() throws {
+        try work()
+        if round % 8 == 2, let small { try fill(small) } else { try killSome(1 + round % 2) }
+        try work()
+        try restartAll(damaging: round % 2 == 0, interrupting: round % 3 == 1)
+        round += 1
+    }
+
+    var isSpent: Bool { round == Self.roundsMax }
+
+    func check() throws { report.add(try fleet.conclude()) }
+
+    func finish() {
+        report[.exclusions] += fleet.unexpectedEnds
         if report.violation != nil {
             folder.isKept = true
-            report.story.append("The data directories stay in \(folder.path), except one in memory.")
+            report.keptFolder = folder.path
+            if small != nil { report.addEvidence(["The directory of \(names[0]) was in memory, and is not kept."]) }
         }
         for member in fleet.members { member.process.kill() }
     }
@@ -68,7 +73,7 @@ final class DurableSoakRun {
     /// Kills members while the others go on, and starts them again.
     private func killSome(_ count: Int) throws {
         try kill(count, "under load")
-        report.partialKills += 1
+        report[.partialKills] += 1
         // Without the wait, the new processes meet the others in the middle of a change of holders.
         if Bool.random(using: &random) { try work() }
         try fleet.restore()
@@ -84,17 +89,17 @@ final class DurableSoakRun {
             try fleet.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
             try fleet.wait(until: .now + .microseconds(Int.random(in: 0...60_000, using: &random)))
             try kill(.random(in: 1...names.count, using: &random), "during recovery")
-            report.recoveryKills += 1
+            report[.recoveryKills] += 1
         }
         try fleet.restore()
-        report.restarts += 1
+        report[.restarts] += 1
     }
 
     private func stopAll() { for member in fleet.members { member.process.stop() } }
 
     private func kill(_ count: Int, _ moment: String) throws {
         let victims = names.shuffled(using: &random).prefix(count).filter(fleet.isRunning)
-        report.story.append("Killed \(moment): \(victims.joined(separator: ", ")).")
+        report.tell("Killed \(moment): \(victims.joined(separator: ", ")).")
         try fleet.kill(victims)
     }
 
@@ -106,14 +111,14 @@ final class DurableSoakRun {
         let damage = damages.removeLast()
         let victim = Int.random(in: names.indices, using: &random)
         guard let text = try damage.apply(to: LocalDisk(paths[victim]), using: &random) else { return }
-        report.story.append("In the directory of \(names[victim]), \(text).")
-        report.damages += 1
+        report.tell("In the directory of \(names[victim]), \(text).")
+        report[.damages] += 1
     }
 
     /// Fills the first member's disk. That member must end, the others must go on, and it must come back once there is room.
     private func fill(_ small: SmallFileSystem) throws {
         try fleet.restore()
-        report.story.append("The disk of \(names[0]) is filled.")
+        report.tell("The disk of \(names[0]) is filled.")
         let process = fleet.dismiss(names[0], allowing: [.code(EX_IOERR)])
         try fleet.wait(for: "The end of \(names[0]) on a full disk") { _ in
             // Again and again, because the member frees room as it cuts its log.
@@ -124,6 +129,6 @@ final class DurableSoakRun {
         try fleet.settle()
         try small.makeRoom()
         try fleet.restore()
-        if process.status == .code(EX_IOERR) { report.fullDisks += 1 }
+        if process.status == .code(EX_IOERR) { report[.fullDisks] += 1 }
     }
 }
