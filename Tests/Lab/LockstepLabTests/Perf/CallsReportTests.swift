@@ -10,7 +10,7 @@ struct CallsReportTests {
     private let setup = CallsSetup(members: 2, callers: 1, mode: .awaited, caller: .task, seconds: 5)
 
     /// The first member makes 500 calls in each round, in the time of 1000 raw messages.
-    private func reports(roundTrip: Percentiles = Percentiles()) -> [[PerfMessage]] {
+    private func reports(roundTrip: Percentiles = Percentiles()) -> [RoundResults] {
         (0..<2).map { number in
             let rounds = (0...MulticastPlan.rounds).map { round in
                 var figures = RoundFigures()
@@ -22,13 +22,13 @@ struct CallsReportTests {
                 figures.ring = Tally(messages: 1_000, sum: 77)
                 figures.ringNanoseconds = 1_000_000
                 figures.state = 3
-                return PerfMessage.round(figures)
+                return figures
             }
             let raw = Percentiles(count: 9, p50: 10, p99: 20, p999: 30, max: 40)
             let calls = Percentiles(count: 9, p50: 15, p99: 25, p999: 35, max: 45)
             let limits = LimitFigures(
                 rank: UInt64(number), wake: raw, latency: calls, roundTrip: roundTrip, viewChanges: 4)
-            return rounds + [.limits(limits)]
+            return RoundResults(rounds: rounds, limits: limits)
         }
     }
 
@@ -44,13 +44,13 @@ struct CallsReportTests {
             "roundMessagesPerSecond":[500000.0,500000.0,500000.0,500000.0,500000.0],\
             "roundRawMessagesPerSecond":[1000000.0,1000000.0,1000000.0,1000000.0,1000000.0],"viewChanges":4,"rdma":null
             """
-        let line = try CallsReport(setup, reports()).json.line()
+        let line = try CallsFigures(setup, PerfFindings(reports())).report.json.line()
         #expect(line.hasMembers(expected), "\(line)")
     }
 
     @Test("The calls report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
-        let lines = try CallsReport(setup, reports()).text.split(separator: "\n")
+        let lines = try CallsFigures(setup, PerfFindings(reports())).report.text.split(separator: "\n")
         #expect(lines[0] == "Two members, one of them calls: calls of three integers from tasks, each awaited.")
         #expect(lines[1] == "calls          500,000 calls/s   2,000 ns of processor time each")
         #expect(lines[2] == "raw messages   1,000,000 messages/s   of which the calls reach 50.0 %")
@@ -60,7 +60,7 @@ struct CallsReportTests {
 
     @Test("The calls report compares the latency with a plain round trip")
     func theRoundTripIsCompared() throws {
-        let report = try CallsReport(setup, reports(roundTrip: Percentiles(count: 9, p50: 12)))
+        let report = try CallsFigures(setup, PerfFindings(reports(roundTrip: Percentiles(count: 9, p50: 12)))).report
         #expect(report.text.contains("plain round trip   p50 12 ns   a call takes 1.25 times as long\n"))
         #expect(try report.json.line().hasMembers(#""roundTripNanoseconds":12,"roundTripRatio":1.2500"#))
     }
@@ -68,10 +68,8 @@ struct CallsReportTests {
     /// Returns the error text for a report in which one member's figures are changed.
     private func failure(_ change: (inout RoundFigures) -> Void) throws -> String {
         var reports = reports()
-        guard case .round(var figures) = reports[1][2] else { return "" }
-        change(&figures)
-        reports[1][2] = .round(figures)
-        return try #require(throws: ProgramFailure.self) { try CallsReport(setup, reports) }.description
+        change(&reports[1].rounds[2])
+        return try #require(throws: ProgramFailure.self) { try CallsFigures(setup, PerfFindings(reports)) }.description
     }
 
     @Test("The calls report fails if a member's checksum differs")

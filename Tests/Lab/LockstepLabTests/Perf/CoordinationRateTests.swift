@@ -1,4 +1,3 @@
-import LockstepFleet
 import Testing
 
 @testable import LockstepBench
@@ -7,9 +6,8 @@ import Testing
 struct CoordinationRateTests {
     @Test("The handover rate counts the turns of all members, in the time of the slowest")
     func turnsOfAllMembersCountTogether() {
-        let answers = [
-            MessageFields(["turns=100", "nanoseconds=1000000000"]),
-            MessageFields(["turns=300", "nanoseconds=2000000000"]),
+        let answers: [SteppedMembers.Figures] = [
+            ["turns": 100, "nanoseconds": 1_000_000_000], ["turns": 300, "nanoseconds": 2_000_000_000],
         ]
         #expect(CoordinationCommand.turnsPerSecond(answers) == 200)
     }

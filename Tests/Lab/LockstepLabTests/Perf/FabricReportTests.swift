@@ -32,15 +32,15 @@ struct FabricReportTests {
 
     @Test("The fabric report takes bandwidth and latency from the writer's figures")
     func theWriterTells() throws {
-        let report = try FabricReport(setup(), [[.writes(reader)], [.writes(writer)]])
-        #expect(report.bytesPerSecond == 2e9)
-        #expect(report.peakBytesPerSecond == 3e9)
-        #expect(report.looking.p50 == 1 && report.sleeping.p50 == 5)
+        let figures = try FabricFigures(setup(), [reader, writer])
+        #expect(figures.bytesPerSecond == 2e9)
+        #expect(figures.peakBytesPerSecond == 3e9)
+        #expect(figures.looking.p50 == 1 && figures.sleeping.p50 == 5)
     }
 
     @Test("The fabric report prints its figures as JSON")
     func jsonHasEveryFigure() throws {
-        let line = try FabricReport(setup(), [[.writes(writer)], [.writes(reader)]]).json.line()
+        let line = try FabricFigures(setup(), [writer, reader]).report.json.line()
         #expect(line.hasMembers(#""fabric":"tcp","size":64,"bulkSize":1000,"pollers":1,"seconds":3.000"#), "\(line)")
         for part in [
             #""latencyNanoseconds":{"p50":1,"p99":2,"p999":3,"max":4},"latencyWrites":9"#,
@@ -54,7 +54,7 @@ struct FabricReportTests {
 
     @Test("The fabric report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
-        let lines = try FabricReport(setup(.verbs), [[.writes(writer)], [.writes(reader)]]).text.split(separator: "\n")
+        let lines = try FabricFigures(setup(.verbs), [writer, reader]).report.text.split(separator: "\n")
         let heading =
             "Writes from one member to another: 64 bytes back and forth, and 128 of 1,000 bytes on their way, over RDMA."
         #expect(lines[0] == heading)
@@ -69,7 +69,7 @@ struct FabricReportTests {
         var other = reader
         other.writes.sum += 1
         let error = #expect(throws: ProgramFailure.self) {
-            try FabricReport(setup(), [[.writes(writer)], [.writes(other)]])
+            try FabricFigures(setup(), [writer, other])
         }
         let words = "written 2,000 times with the sum 000000000000004d, and the other has seen 2,000 writes"
         #expect(error?.description.contains(words) == true, "\(error?.description ?? "")")
@@ -77,10 +77,10 @@ struct FabricReportTests {
 
     @Test("The fabric report requires one writer and one reader")
     func bothMustReport() {
-        for messages in [
-            [[PerfMessage.writes(writer)]], [[.writes(writer)], []], [[.writes(writer)], [.writes(writer)]],
+        for figures in [
+            [writer], [reader], [writer, writer],
         ] {
-            #expect(throws: ProgramFailure.self) { try FabricReport(setup(), messages) }
+            #expect(throws: ProgramFailure.self) { try FabricFigures(setup(), figures) }
         }
     }
 }

@@ -8,12 +8,12 @@ import Testing
 @Suite("The report of perf failover")
 struct FailoverReportTests {
     /// Pauses of 1 to `count` milliseconds, the longest first.
-    private func report(_ count: UInt64, state: Int = 0) -> FailoverReport {
+    private func report(_ count: UInt64, state: Int = 0) -> GoalReport {
         let replicas = [FleetVerdict.Replica(name: "m0", sequences: [1: 7]), .init(name: "m1", sequences: [1: 7])]
-        return FailoverReport(
+        return FailoverFigures(
             kind: .leader, members: 3, stateBytes: state, pauses: (1...count).reversed().map { $0 * 1_000_000 },
             quiet: [400_000], verdict: FleetVerdict(replicas, acknowledged: [(1, 7)])
-        )
+        ).report
     }
 
     @Test(

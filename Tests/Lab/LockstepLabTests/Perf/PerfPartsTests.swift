@@ -4,42 +4,6 @@ import Testing
 @testable import LockstepBench
 @testable import LockstepFleet
 
-@Suite("Perf messages")
-struct PerfMessageTests {
-    @Test("A perf message survives a round trip through its text line")
-    func survivesBeingWrittenAndRead() {
-        var round = RoundFigures()
-        round.round = 3
-        round.received = Tally(messages: 1, sum: .max)
-        round.ring = Tally(messages: 4, sum: 5)
-        round.ringNanoseconds = 6
-        round.state = 7
-        let percentiles = Percentiles(count: 1, p50: 2, p99: 3, p999: 4, max: 5)
-        let limits = LimitFigures(rank: 2, wake: Percentiles(), latency: percentiles, viewChanges: 6)
-        let idle = IdleFigures(nanoseconds: 1, processorNanoseconds: 2, residentBytes: 3, ownBytes: 4)
-        var writes = WritesFigures()
-        writes.rank = 1
-        writes.looking = percentiles
-        writes.writes = Tally(messages: 6, sum: .max)
-        writes.nanoseconds = 7
-        writes.peak = 8
-        writes.device = WriteFigures(requests: 9, doorbells: 10, completions: 11)
-        for message in [PerfMessage.round(round), .limits(limits), .idle(idle), .writes(writes)] {
-            #expect(PerfMessage(message.line) == message)
-        }
-    }
-
-    @Test(
-        "A log line or a malformed line is not parsed as a perf message",
-        arguments: [
-            "", "warning: slow", "#lockstep-perf", "#lockstep-perf round round=1", "#lockstep-perf dance a=1",
-            "#lockstep-demo limits rank=1",
-        ])
-    func leavesOtherLinesToTheLog(line: String) {
-        #expect(PerfMessage(line) == nil)
-    }
-}
-
 @Suite("The schedule of perf multicast")
 struct MulticastPlanTests {
     @Test("The multicast rounds add up to the requested time")

@@ -14,7 +14,7 @@ struct MulticastReportTests {
     }
 
     /// Members that each send 500 messages in each round; the second takes 2 ms for it, the others 1 ms.
-    private func reports(members: Int = 2) -> [[PerfMessage]] {
+    private func reports(members: Int = 2) -> [RoundResults] {
         (0..<members).map { number in
             let rounds = (0...MulticastPlan.rounds).map { round in
                 var figures = RoundFigures()
@@ -28,32 +28,28 @@ struct MulticastReportTests {
                 figures.processorNanoseconds = 500_000
                 figures.ring = Tally(messages: 4_000, sum: 77)
                 figures.ringNanoseconds = number == 0 ? 1_000_000 : 0
-                return PerfMessage.round(figures)
+                return figures
             }
             let times = number == 0 ? Percentiles(count: 9, p50: 1, p99: 2, p999: 3, max: 4) : Percentiles()
-            return rounds + [.limits(LimitFigures(rank: UInt64(number), wake: times, latency: times))]
+            return RoundResults(rounds: rounds, limits: LimitFigures(rank: UInt64(number), wake: times, latency: times))
         }
-    }
-
-    private func roundFigures(in message: PerfMessage) -> RoundFigures? {
-        if case .round(let figures) = message { figures } else { nil }
     }
 
     @Test("The multicast report computes rates from the members' figures")
     func ratesUseTheSlowestMember() throws {
-        let report = try MulticastReport(setup(), reports())
-        #expect(report.messages == 5_000)
-        #expect(report.messagesPerSecond == 500_000)
-        #expect(report.bytesPerSecond == 50_000_000)
-        #expect(report.cpuNanosecondsPerMessage == 1_000)
-        #expect(report.bareRingMessagesPerSecond == 4_000_000)
-        #expect(report.bareRingRatio == 0.125)
-        #expect(report.bareWake?.p50 == 1)
+        let figures = try MulticastFigures(setup(), PerfFindings(reports()))
+        #expect(figures.messages == 5_000)
+        #expect(figures.messagesPerSecond == 500_000)
+        #expect(figures.bytesPerSecond == 50_000_000)
+        #expect(figures.cpuNanosecondsPerMessage == 1_000)
+        #expect(figures.bareRingMessagesPerSecond == 4_000_000)
+        #expect(figures.bareRingRatio == 0.125)
+        #expect(figures.bareWake?.p50 == 1)
     }
 
     @Test("The multicast report prints its figures as one line of JSON")
     func jsonHasEveryFigure() throws {
-        let line = try MulticastReport(setup(), reports()).json.line()
+        let line = try MulticastFigures(setup(), PerfFindings(reports())).report.json.line()
         let members = #""members":2,"senders":2,"size":100,"groups":1,"order":"total","ringBytes":1048576"#
         #expect(line.hasMembers(members), "\(line)")
         for part in [
@@ -69,7 +65,7 @@ struct MulticastReportTests {
 
     @Test("The multicast report of one member omits the limits")
     func aSingleMemberHasNoLimits() throws {
-        let report = try MulticastReport(setup(members: 1), reports(members: 1))
+        let report = try MulticastFigures(setup(members: 1), PerfFindings(reports(members: 1))).report
         for key in ["bareRingMessagesPerSecond", "bareRingRatio", "bareWakeNanoseconds"] {
             #expect(try report.json.line().hasMembers(#""\#(key)":null"#))
         }
@@ -79,7 +75,7 @@ struct MulticastReportTests {
 
     @Test("The multicast report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
-        let lines = try MulticastReport(setup(), reports()).text.split(separator: "\n")
+        let lines = try MulticastFigures(setup(), PerfFindings(reports())).report.text.split(separator: "\n")
         let heading = "Two members, all send: messages of 100 bytes in one order, rings of 1,048,576 bytes."
         #expect(lines[0] == heading)
         #expect(lines[1] == "multicast   500,000 messages/s   50.0 MB/s   1,000 ns of processor time each")
@@ -91,10 +87,8 @@ struct MulticastReportTests {
     @Test("The multicast report fails if a member's checksum differs")
     func differingChecksumFailsTheReport() throws {
         var reports = reports()
-        var figures = try #require(roundFigures(in: reports[1][2]))
-        figures.received.sum += 1
-        reports[1][2] = .round(figures)
-        let error = try #require(throws: ProgramFailure.self) { try MulticastReport(setup(), reports) }
+        reports[1].rounds[2].received.sum += 1
+        let error = try #require(throws: ProgramFailure.self) { try MulticastFigures(setup(), PerfFindings(reports)) }
         #expect(error.description.hasPrefix("The member m1 received 1,000 messages with the sum "), "\(error)")
         #expect(error.description.contains("in round 2, and not 1,000 with the sum "), "\(error)")
     }
@@ -102,26 +96,23 @@ struct MulticastReportTests {
     @Test("The multicast report fails if the bare ring lost a message")
     func lostRingMessageFailsTheReport() throws {
         var reports = reports()
-        var figures = try #require(roundFigures(in: reports[1][0]))
-        figures.ring.messages -= 1
-        reports[1][0] = .round(figures)
-        let error = try #require(throws: ProgramFailure.self) { try MulticastReport(setup(), reports) }
+        reports[1].rounds[0].ring.messages -= 1
+        let error = try #require(throws: ProgramFailure.self) { try MulticastFigures(setup(), PerfFindings(reports)) }
         #expect(error.description.hasPrefix("In the bare ring the member m1 had 3,999 messages"), "\(error)")
     }
 
     @Test("The multicast report fails if a member's round is missing")
     func aMissingRoundIsAnError() throws {
         var reports = reports()
-        reports[1].remove(at: 3)
-        #expect(throws: ProgramFailure.self) { try MulticastReport(setup(), reports) }
+        reports[1].rounds.remove(at: 3)
+        #expect(throws: ProgramFailure.self) { try MulticastFigures(setup(), PerfFindings(reports)) }
     }
 }
 
 @Suite("The report of perf idle")
 struct IdleReportTests {
-    private let report = IdleReport(
-        groups: 2, seconds: 10,
-        [
+    private let report = IdleFigures.report(
+        of: [
             IdleFigures(
                 nanoseconds: 10_000_000_000, processorNanoseconds: 1_000_000, residentBytes: 9_000_000,
                 ownBytes: 2_000_000
@@ -130,7 +121,7 @@ struct IdleReportTests {
                 nanoseconds: 10_000_000_000, processorNanoseconds: 2_000_000, residentBytes: 8_000_000,
                 ownBytes: 2_500_000
             ),
-        ]
+        ], groups: 2, seconds: 10
     )
 
     @Test("The idle report prints its figures as JSON")

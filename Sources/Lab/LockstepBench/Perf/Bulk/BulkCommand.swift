@@ -56,7 +56,7 @@ struct BulkCommand: ParsableCommand {
     /// Returns the bytes that every member has read in a second: the median of three rounds, after one that fills the pools.
     private func measure(members count: Int, size: Int, senders: Int) throws -> UInt64 {
         let members = try SteppedMembers(
-            BulkMember.name, [:], count: count, in: nil, patience: PerfLimits.answer + .seconds(seconds))
+            BulkMember.name, [:], count: count, in: nil, timeout: PerfLimits.answer + .seconds(seconds))
         try members.startAll()
         var sum: UInt64 = 0
         return try (0..<4).map { _ in
@@ -78,7 +78,7 @@ struct BulkCommand: ParsableCommand {
         let network = try HostNetwork(machines: Array(0..<hosts))
         try network.limitLinks(toMegabits: 400)
         let members = try SteppedMembers(
-            BulkMember.name, [:], count: hosts, in: nil, patience: PerfLimits.answer, on: network)
+            BulkMember.name, [:], count: hosts, in: nil, timeout: PerfLimits.answer, on: network)
         try members.startAll()
         let port = try members.perform(BulkStep(.listen, size: size), on: 1..<2)["port"][0]
         let copy = try members.perform(BulkStep(.copy, size: size, amount: Int(port)), onFirst: 1)["time"][0]

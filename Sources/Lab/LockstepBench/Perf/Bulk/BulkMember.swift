@@ -72,17 +72,17 @@ struct BulkMember: AsyncParsableCommand {
         let node = try await member.join(regionBytes: 1 << 30)
         let sink = try await node.host("sink") { BulkSink(actorSystem: $0) }
         let team = try await node.team("team", size: member.expecting)
-        SteppedMembers.say([:])
+        try SteppedMembers.say([:])
         for await _ in signals {
             let step: BulkStep = try SteppedMembers.step(in: folder)
             switch step.kind {
-            case .send: SteppedMembers.say(try await send(step, to: sink))
-            case .sendOne: SteppedMembers.say(try await sendOne(of: step.size, to: sink))
-            case .total: SteppedMembers.say(["total": try await sink.total()])
-            case .listen, .copy: SteppedMembers.say(try copy(step))
+            case .send: try SteppedMembers.say(await send(step, to: sink))
+            case .sendOne: try SteppedMembers.say(await sendOne(of: step.size, to: sink))
+            case .total: try SteppedMembers.say(["total": try await sink.total()])
+            case .listen, .copy: try SteppedMembers.say(copy(step))
             case .reduce, .reduceUntilLoss:
                 // Like a rank of MPI, the task and its communication share one thread.
-                SteppedMembers.say(
+                try SteppedMembers.say(
                     try await withTaskExecutorPreference(node.executor) { try await reduce(step, in: team) })
             }
         }
@@ -127,7 +127,7 @@ struct BulkMember: AsyncParsableCommand {
         var bytes = [UInt8](repeating: 1, count: step.size)
         guard step.kind == .copy else {
             let listener = try PlainSocket.listening(at: HostNetwork.address(of: 1))
-            SteppedMembers.say(["port": UInt64(try listener.port())])
+            try SteppedMembers.say(["port": UInt64(try listener.port())])
             let socket = try listener.accepted()
             return ["bytes": UInt64(try bytes.withUnsafeMutableBytes { try socket.receive(into: $0) })]
         }
@@ -142,7 +142,7 @@ struct BulkMember: AsyncParsableCommand {
     private func reduce(_ step: BulkStep, in team: Team) async throws -> SteppedMembers.Figures {
         var values = [Float](repeating: 0, count: step.size / 4)
         let members = try await team.barrier().count
-        if step.kind == .reduceUntilLoss { SteppedMembers.say([:]) }
+        if step.kind == .reduceUntilLoss { try SteppedMembers.say([:]) }
         let start = now()
         for round in 0..<(step.kind == .reduce ? step.amount : .max) {
             Payload.fill(&values, with: Float(round % 1000))

@@ -41,7 +41,7 @@ struct CollectivesCommand: ParsableCommand {
     }
 
     private func start() throws -> SteppedMembers {
-        let team = try SteppedMembers(BulkMember.name, [:], count: members, in: nil, patience: PerfLimits.answer)
+        let team = try SteppedMembers(BulkMember.name, [:], count: members, in: nil, timeout: PerfLimits.answer)
         try team.startAll()
         return team
     }

@@ -59,7 +59,7 @@ struct CoordinationBench {
             return [:]
         case .succeedLeader:
             // The parent kills the leader after this answer, and then waits for a second one.
-            SteppedMembers.say([:])
+            try SteppedMembers.say([:])
             let hold = try await election.campaign(as: name)
             let electedAt = UInt64(now())
             // The first survivor is elected, and then hands over to the next.

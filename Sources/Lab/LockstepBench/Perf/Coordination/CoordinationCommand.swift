@@ -101,11 +101,11 @@ struct CoordinationCommand: ParsableCommand {
     }
 
     private func startMembers() throws -> SteppedMembers {
-        let seed = asService ? try PerfFabric.tcp.seed() : nil
         let team = try SteppedMembers(
             CoordinationMember.name,
             ["caller": place.rawValue, "clients": "\(clients)", "seconds": "\(seconds)", "as-service": "\(asService)"],
-            count: members, in: nil, patience: .seconds(seconds) * 3 + PerfLimits.answer, tcpSeed: seed)
+            count: members, in: nil, timeout: .seconds(seconds) * 3 + PerfLimits.answer,
+            over: asService ? .tcp : .sharedMemory)
         try team.startAll()
         return team
     }
@@ -138,12 +138,13 @@ struct CoordinationCommand: ParsableCommand {
     }
 
     /// Returns the turns a second of all members together.
-    static func turnsPerSecond(_ answers: [MessageFields]) -> UInt64 {
+    static func turnsPerSecond(_ answers: [SteppedMembers.Figures]) -> UInt64 {
         UInt64(Double(answers["turns"].reduce(0, +)) * 1e9 / Double(answers["nanoseconds"].reduce(1, max)))
     }
 
     /// Returns the percentiles of one kind of time at the first member.
-    private static func percentiles(_ field: String, of answers: [MessageFields], as name: String) -> [Figure] {
+    private static func percentiles(_ field: String, of answers: [SteppedMembers.Figures], as name: String) -> [Figure]
+    {
         ["p50", "p99", "max"].map { ("\(name), \($0) ns", answers["\(field)-\($0)"][0]) }
     }
 }

@@ -30,12 +30,12 @@ struct CoordinationMember: AsyncParsableCommand {
             regionBytes: 1 << 30, dataDirectory: asService ? "\(folder)/\(member.name)" : nil)
         var bench = try await CoordinationBench(
             node, asClient: asService, members: member.expecting, clients: clients, seconds: seconds)
-        SteppedMembers.say([:])
+        try SteppedMembers.say([:])
         for await _ in signals {
             let step: CoordinationStep = try SteppedMembers.step(in: folder)
             // The clients that hold many locks are not members, and run where other programs do.
             let executor = step == .holdMany ? nil : caller.executor(of: node)
-            SteppedMembers.say(try await withTaskExecutorPreference(executor) { try await bench.perform(step) })
+            try SteppedMembers.say(await withTaskExecutorPreference(executor) { try await bench.perform(step) })
         }
     }
 }

@@ -16,7 +16,7 @@ final class DurableMeasurement {
         members = try SteppedMembers(
             DurableMember.name,
             ["seconds": "\(options.seconds)", "missed": "\(options.missed)", "megabytes": "\(options.megabytes)"],
-            in: options.directory, patience: .seconds(options.seconds) + PerfLimits.answer)
+            in: options.directory, timeout: .seconds(options.seconds) + PerfLimits.answer)
     }
 
     func run() throws -> GoalReport {
@@ -48,8 +48,8 @@ final class DurableMeasurement {
     }
 
     private func measureLatency() throws {
-        var writes: [MessageFields] = []
-        var calls: [MessageFields] = []
+        var writes: [SteppedMembers.Figures] = []
+        var calls: [SteppedMembers.Figures] = []
         for _ in 0..<Self.rounds {
             writes += try perform(.writeToDisk)
             calls += try perform(.callOneByOne, onFirst: 1)
@@ -67,15 +67,15 @@ final class DurableMeasurement {
         let missed = try perform(.makeMissed, onFirst: 1)["calls"][0]
         try members.startNext()
         let last = members.names.count - 1
-        var start = try members.figures(of: last)
-        let total = start.take("total")
+        let start = try members.figures(of: last)
+        let total = start["total", default: 0]
         guard total == answered else {
             throw members.failure(
                 "\(answered.grouped) updates were answered, and the member that came back has \(total.grouped).")
         }
-        var transfer = try members.figures(of: last, in: "a log has caught up")
-        var load = try members.figures(of: last, in: "a durable group is loaded")
-        let catchUp = start.take("nanoseconds")
+        var transfer = try members.logFields(of: last, in: "a log has caught up")
+        var load = try members.logFields(of: last, in: "a durable group is loaded")
+        let catchUp = start["nanoseconds", default: 0]
         let replayRate = load.take("replayed") * 1_000_000 / max(1, load.take("microseconds"))
         report.add("a returning member, updates missed", missed)
         report.add("a returning member, entries sent to it", transfer.take("entries"))
@@ -100,13 +100,9 @@ final class DurableMeasurement {
     }
 
     @discardableResult
-    private func perform(_ step: DurableStep, onFirst count: Int? = nil) throws -> [MessageFields] {
+    private func perform(_ step: DurableStep, onFirst count: Int? = nil) throws -> [SteppedMembers.Figures] {
         let all = try members.perform(step, onFirst: count)
         if step != .pipelineInMemory { answered += all["calls"].reduce(0, +) }
         return all
     }
-}
-
-extension [UInt64] {
-    var median: UInt64 { sorted()[count / 2] }
 }

@@ -34,13 +34,13 @@ struct DurableMember: AsyncParsableCommand {
         let node = try await member.join(
             regionBytes: 1 << 30, logLevel: .info, dataDirectory: "\(folder)/\(member.name)")
         var groups = Groups(node: node, largeBytes: megabytes << 20)
-        SteppedMembers.say(["total": try await groups.hosted(.durable).total(), "nanoseconds": start.nanoseconds])
+        try SteppedMembers.say(["total": try await groups.hosted(.durable).total(), "nanoseconds": start.nanoseconds])
         for await _ in signals {
             let step: DurableStep = try SteppedMembers.step(in: folder)
             let tally = try await groups.hosted(Groups.Kind(step))
             // Calls are made on the poller, as in `lockstep-lab perf calls`. Plain writes would block it.
             let executor: (any TaskExecutor)? = step == .writeToDisk ? nil : node.executor
-            SteppedMembers.say(
+            try SteppedMembers.say(
                 try await Task(executorPreference: executor) { try await perform(step, on: tally) }.value)
         }
     }

@@ -2,36 +2,26 @@ import Lockstep
 import LockstepConsole
 import LockstepFleet
 import Logging
-import Synchronization
-
-/// The messages that this member has reported so far.
-private final class PerfNotes: Sendable {
-    private let messages = Mutex<[PerfMessage]>([])
-
-    var all: [PerfMessage] { messages.withLock { $0 } }
-
-    func add(_ message: PerfMessage) { messages.withLock { $0.append(message) } }
-}
 
 /// A member of a measurement that was started by hand.
 struct HostMember {
     /// The node's configuration, except for the size of its region.
     let configuration: NodeConfiguration
 
-    /// Joins the other members and measures with them. Returns the reports of all in rank order, on the first member
+    /// Joins the other members and measures with them. Returns the results of all in rank order, on the first member
     /// only.
     ///
     /// - Parameter plan: A description of the measurement, identical on all members.
-    func measure(
+    func measure<Result: Codable & Sendable>(
         _ plan: [String], regionBytes: Int,
-        _ body: @escaping @Sendable (Node, @escaping PerfSaying) async throws -> Void
-    ) async throws -> PerfFindings? {
+        _ body: @escaping @Sendable (Node) async throws -> Result
+    ) async throws -> PerfFindings<Result>? {
         let progress = ProgressLine()
         defer { progress.clear() }
         progress.show("Waiting for the others")
         let node = try await join(regionBytes: regionBytes)
         progress.show("Measuring")
-        let found: PerfFindings
+        let found: PerfFindings<Result>
         do {
             // A part that lacks a member never ends, so it is abandoned and the process ends.
             found = try await firstToEnd([
@@ -51,13 +41,11 @@ struct HostMember {
         return found
     }
 
-    private func measure(
-        _ plan: String, with node: Node, _ body: @Sendable (Node, @escaping PerfSaying) async throws -> Void
-    ) async throws -> PerfFindings {
+    private func measure<Result: Codable & Sendable>(
+        _ plan: String, with node: Node, _ body: @Sendable (Node) async throws -> Result
+    ) async throws -> PerfFindings<Result> {
         let gathering = try await PerfGathering.agree(on: plan, of: node, members: configuration.expecting)
-        let said = PerfNotes()
-        try await body(node) { said.add($0) }
-        return try await gathering.exchange(said.all)
+        return try await gathering.exchange(body(node))
     }
 
     private func join(regionBytes: Int) async throws -> Node {

@@ -1,18 +1,19 @@
 import Distributed
+import Foundation
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 /// The measurement plans and results that manually started members exchange.
 @Replicated
 distributed actor PerfGathering {
     private var plans: [String: String] = [:]
-    private var reports: [String: [String]] = [:]
+    private var reports: [String: [UInt8]] = [:]
 
     /// Records a member's measurement plan.
     distributed func plan(_ plan: String, of member: String) { plans[member] = plan }
 
-    /// Records a member's results, as the lines that it would write to a parent.
-    distributed func report(_ lines: [String], of member: String) { reports[member] = lines }
+    /// Records a member's results, as JSON.
+    distributed func report(_ json: [UInt8], of member: String) { reports[member] = json }
 
     /// Returns the plan of each member that has announced one.
     @Query
@@ -20,7 +21,7 @@ distributed actor PerfGathering {
 
     /// Returns each member's results.
     @Query
-    distributed func allReports() -> [String: [String]] { reports }
+    distributed func allReports() -> [String: [UInt8]] { reports }
 }
 
 extension PerfGathering {
@@ -32,15 +33,18 @@ extension PerfGathering {
         fileprivate let own: String
 
         /// Sends this member's results to the other members, and waits for theirs.
-        func exchange(_ messages: [PerfMessage]) async throws -> PerfFindings {
-            try await handle.report(messages.map(\.line), of: own)
+        func exchange<Result: Codable & Sendable>(_ result: Result) async throws -> PerfFindings<Result> {
+            try await handle.report(Array(JSONEncoder().encode(result)), of: own)
             let count = members.count
             let reports = try await handle.group.wait(timeout: PerfLimits.answer) { replica in
                 let reports = replica.allReports()
                 return reports.count == count ? reports : nil
             }
-            return PerfFindings(
-                names: members, members.map { name in (reports[name] ?? []).compactMap { PerfMessage($0) } })
+            let results = try members.map { name in
+                guard let json = reports[name] else { throw ProgramFailure("The member \(name) has not reported.") }
+                return try JSONDecoder().decode(Result.self, from: Data(json))
+            }
+            return PerfFindings(results, names: members)
         }
     }
 

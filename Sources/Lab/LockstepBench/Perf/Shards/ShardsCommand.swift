@@ -78,7 +78,7 @@ struct ShardsCommand: ParsableCommand {
             ShardsMember.name,
             ["shards": "\(shards)", "milliseconds": "\(Int(seconds * 1000) + 1)", "compares": "\(compares)"],
             count: count,
-            in: directory, patience: PerfLimits.answer * 2 + .seconds(seconds))
+            in: directory, timeout: PerfLimits.answer * 2 + .seconds(seconds))
         try members.startAll()
         return members
     }

@@ -37,10 +37,10 @@ struct ShardsMember: AsyncParsableCommand {
         let others = compares ? try await Others(node) : nil
         let keys = (0..<Self.accountCount).map { "account-\($0)" }.shuffled()
         _ = try await accounts.all.total()
-        SteppedMembers.say([:])
+        try SteppedMembers.say([:])
         for await _ in signals {
             let step: ShardsStep = try SteppedMembers.step(in: folder)
-            SteppedMembers.say(try await perform(step, accounts, others, keys, on: node))
+            try SteppedMembers.say(await perform(step, accounts, others, keys, on: node))
         }
     }
 

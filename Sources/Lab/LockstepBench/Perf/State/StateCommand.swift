@@ -28,8 +28,9 @@ struct StateCommand: ParsableCommand {
 
     func run() throws {
         Interruption.watch()
-        let report = StateReport(accounts: accounts, dictionary: try measure(.dictionary), map: try measure(.map))
-        try output.write(report)
+        let comparison = StateComparison(
+            accounts: accounts, dictionary: try measure(.dictionary), map: try measure(.map))
+        try output.write(comparison.report)
     }
 
     private func measure(_ collection: BankCollection) throws -> StateMeasurement.Figures {

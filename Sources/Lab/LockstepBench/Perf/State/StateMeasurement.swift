@@ -8,29 +8,43 @@ import LockstepTesting
 /// Leads three member processes through the steps of `lockstep-lab perf state`, with one kind of collection.
 struct StateMeasurement {
     /// The time that a step may take.
-    static let patience = Duration.seconds(300)
+    static let timeout = Duration.seconds(300)
 
     /// The measured values. Times are nanoseconds, and sizes are bytes.
     struct Figures {
-        /// The longest call while nothing else happens but the audit, and during a snapshot, a status with a hash, and a join.
-        var (audit, snapshot, status, join): (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
-        /// The most memory of any member: after the accounts were opened, and at any time before the restart.
-        var (restBytes, peakBytes): (UInt64, UInt64) = (0, 0)
-        /// The size of a whole snapshot, and the bytes written for the next one after a hundredth of the accounts have changed.
-        var (wholeBytes, nextBytes): (UInt64, UInt64) = (0, 0)
+        /// The longest call while nothing else happens but the audit.
+        var audit: UInt64 = 0
+        /// The longest call during a snapshot.
+        var snapshot: UInt64 = 0
+        /// The longest call during a status with a hash.
+        var status: UInt64 = 0
+        /// The longest call during a join.
+        var join: UInt64 = 0
+        /// The most memory of any member after the accounts were opened.
+        var restBytes: UInt64 = 0
+        /// The most memory of any member at any time before the restart.
+        var peakBytes: UInt64 = 0
+        /// The size of a whole snapshot.
+        var wholeBytes: UInt64 = 0
+        /// The bytes written for the next snapshot, after a hundredth of the accounts have changed.
+        var nextBytes: UInt64 = 0
         var restart: UInt64 = 0
-        /// The times of a million lookups and of a million writes, outside any group.
-        var (lookups, writes): (UInt64, UInt64) = (0, 0)
+        /// The time of a million lookups, outside any group.
+        var lookups: UInt64 = 0
+        /// The time of a million writes, outside any group.
+        var writes: UInt64 = 0
     }
 
-    private let (members, accounts, collection): (SteppedMembers, Int, BankCollection)
+    private let members: SteppedMembers
+    private let accounts: Int
+    private let collection: BankCollection
 
     init(_ collection: BankCollection, _ options: StateCommand) throws {
         accounts = options.accounts
         self.collection = collection
         members = try SteppedMembers(
             StateMember.name, ["accounts": "\(accounts)", "collection": collection.rawValue], in: options.directory,
-            patience: Self.patience)
+            timeout: Self.timeout)
     }
 
     func run() throws -> Figures {
@@ -61,7 +75,7 @@ struct StateMeasurement {
     }
 
     private func directory(of member: Int) -> LocalDisk {
-        LocalDisk("\(members.folder.path)/\(members.names[member])")
+        LocalDisk(members.dataDirectory(of: member))
     }
 
     private func longestCall(during event: () throws -> Void) throws -> UInt64 {
@@ -70,7 +84,7 @@ struct StateMeasurement {
         return try members.perform(StateStep.endTransfers, onFirst: 1)["longest"][0]
     }
 
-    private func check(_ starts: [MessageFields]) throws {
+    private func check(_ starts: [SteppedMembers.Figures]) throws {
         guard starts["accounts"].allSatisfy({ $0 == accounts }) else {
             throw members.failure("\(accounts) accounts were opened, and members came back with \(starts["accounts"]).")
         }

@@ -26,8 +26,8 @@ struct StateMember: AsyncParsableCommand {
         let node = try await member.join(regionBytes: 1 << 30, dataDirectory: "\(folder)/\(member.name)")
         let bank = try await node.host("bank", options: GroupOptions(durability: .everyMember)) {
             Bank(collection, actorSystem: $0)
-        }.within(StateMeasurement.patience)
-        SteppedMembers.say(["accounts": UInt64(try await bank.count())])
+        }.within(StateMeasurement.timeout)
+        try SteppedMembers.say(["accounts": UInt64(try await bank.count())])
         var transfers: Task<UInt64, any Error>?
         for await _ in signals {
             var figures: SteppedMembers.Figures = [:]
@@ -43,7 +43,7 @@ struct StateMember: AsyncParsableCommand {
                 transfers?.cancel()
                 figures["longest"] = try await transfers?.value
             }
-            SteppedMembers.say(figures)
+            try SteppedMembers.say(figures)
         }
     }
 

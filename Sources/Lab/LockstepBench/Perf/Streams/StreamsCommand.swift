@@ -35,7 +35,7 @@ struct StreamsCommand: ParsableCommand {
         Interruption.watch()
         let members = try SteppedMembers(
             StreamsMember.name, ["seconds": "\(seconds)"], in: directory,
-            patience: PerfLimits.answer + .seconds(seconds), tcpSeed: PerfFabric.tcp.seed())
+            timeout: PerfLimits.answer + .seconds(seconds), over: .tcp)
         defer { withExtendedLifetime(members) {} }
         let ports = try members.startAll()
         guard serve else { return try output.write(measure(members)) }

@@ -39,7 +39,7 @@ struct StreamsMember: AsyncParsableCommand {
         let timed = try await inMemory.stream("swift", of: [UInt8].self)
         let pipelined = try await durable.stream("swift", of: [UInt8].self)
         var reader: Task<[UInt64], any Error>?
-        SteppedMembers.say(ports)
+        try SteppedMembers.say(ports)
         for await _ in signals {
             var figures = SteppedMembers.Figures()
             switch try SteppedMembers.step(in: folder) as StreamsStep {
@@ -51,7 +51,7 @@ struct StreamsMember: AsyncParsableCommand {
                 if let reader { figures = Self.percentiles(of: try await reader.value) }
             case .pipeline: figures["rate"] = try await pipeline(to: pipelined)
             }
-            SteppedMembers.say(figures)
+            try SteppedMembers.say(figures)
         }
         withExtendedLifetime(servers) {}
     }

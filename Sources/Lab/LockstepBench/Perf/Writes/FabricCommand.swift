@@ -53,8 +53,7 @@ struct FabricCommand: AsyncParsableCommand {
     func run() async throws {
         let setup = setup
         guard let found = try await measure(setup) else { return }
-        let report = try FabricReport(setup, found.messages)
-        try output.write(report)
+        try output.write(FabricFigures(setup, found.results).report)
     }
 
     private var setup: WriteSetup {
@@ -63,19 +62,20 @@ struct FabricCommand: AsyncParsableCommand {
     }
 
     /// Returns the results of both members; nil if the other member collects them.
-    private func measure(_ setup: WriteSetup) async throws -> PerfFindings? {
+    private func measure(_ setup: WriteSetup) async throws -> PerfFindings<WritesFigures>? {
         if let host = try hosts.member(of: WriteSetup.members, over: fabric, pollers: node.pollers) {
-            return try await host.measure(["fabric"] + setup.arguments, regionBytes: setup.regionBytes) { node, say in
+            return try await host.measure(["fabric"] + setup.arguments, regionBytes: setup.regionBytes) { node in
                 var bench = try await WriteBench(node, setup)
-                say(.writes(try await bench.run()))
+                return try await bench.run()
             }
         }
         Interruption.watch()
-        let cluster = try PerfCluster(
-            count: WriteSetup.members, command: FabricMember.name, arguments: setup.arguments,
-            patience: .seconds(seconds) * 5 + PerfLimits.answer, fabric: setup.fabric)
+        let members = try SteppedMembers(
+            running: FabricMember.name, setup.arguments, count: WriteSetup.members,
+            timeout: .seconds(seconds) * 5 + PerfLimits.answer, over: setup.fabric)
         let progress = ProgressLine()
         defer { progress.clear() }
-        return PerfFindings(try cluster.follow { _ in progress.show("Measuring") })
+        progress.show("Measuring")
+        return PerfFindings(try members.answers(WritesFigures.self))
     }
 }

@@ -20,6 +20,7 @@ struct FabricMember: AsyncParsableCommand {
             size: size, bulkSize: bulkSize, seconds: seconds, pollers: member.pollers, fabric: member.fabric)
         let node = try await member.join(regionBytes: setup.regionBytes)
         var bench = try await WriteBench(node, setup)
-        try await member.stay(saying: .writes(try await bench.run()))
+        try SteppedMembers.say(answer: await bench.run())
+        try await member.stay()
     }
 }

@@ -9,8 +9,11 @@ struct WriteSetup: Equatable {
 
     /// The number of members: the writer and its target.
     static let members = 2
-    static let (sizeMax, bulkSizeMax) = (4096, 4 << 20)
-    private static let (ringBytesMax, slotsMax) = (8 << 20, 128)
+    static let sizeMax = 4096
+    static let bulkSizeMax = 4 << 20
+    /// The limits on the writes in flight. The ring has room for two of the largest.
+    private static let ringBytesMax = 8 << 20
+    private static let slotsMax = 128
     /// The limit on the length of a part, in seconds. A longer part adds nothing, and would occupy the poller too long.
     private static let partMax = 1.0
 
