@@ -5,6 +5,10 @@ import LockstepTesting
 ///
 /// First messages are sent while links are slow and tear pushes, nodes pause and readers lag. Then the faults
 /// end, and everything that was sent must be delivered everywhere, and all nodes must come to rest.
+///
+/// The nodes here imitate the poller, while ``ClusterSimulation`` runs the real one. This simulation stays because only its
+/// nodes can break the rules `push-order`, `claim-order` and `wake`: the real poller has no switch for them on its hot path.
+/// Only its programs hold several claims at once, commit them out of order, and abandon them.
 package struct Simulation {
     private let seed: UInt64
     private let rules: Rules
