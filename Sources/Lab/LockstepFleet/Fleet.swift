@@ -72,7 +72,7 @@ package final class Fleet {
     }
 
     /// The limit on any wait for the fleet; a longer wait is a failure.
-    private static let patience = Duration.seconds(60)
+    private static let waitTimeout = Duration.seconds(60)
     /// The time that a member may take to end, once it is told to.
     private static let leaveTime = Duration.seconds(5)
 
@@ -213,7 +213,7 @@ package final class Fleet {
     ///
     /// - Throws: `ProgramFailure` if the wait takes too long, or if a member ends in a way that is not allowed.
     package func wait(for what: String, until isSo: (Fleet) throws -> Bool) throws {
-        let deadline = ContinuousClock.now + Self.patience
+        let deadline = ContinuousClock.now + Self.waitTimeout
         repeat {
             ChildProcess.wait(for: members.map(\.process), upTo: .milliseconds(5))
             try look()
@@ -302,7 +302,7 @@ package final class Fleet {
         return FleetVerdict(
             members.map(\.replica), acknowledged: acknowledged,
             told: callers.reduce(into: [:]) { told, caller in told.merge(caller.told) { $1 } },
-            wrongAnswers: callers.reduce(0) { $0 + $1.wrongAnswers }, effectFlaw: effects.flaw, history)
+            wrongAnswers: callers.reduce(0) { $0 + $1.wrongAnswers }, effectViolation: effects.violation, history)
     }
 
     /// The number of updates whose results the callers have so far.

@@ -24,8 +24,10 @@ package struct FleetCall: Hashable {
         case publish
     }
 
-    /// The number of parties at a barrier, and the count of a latch.
-    package static let (parties, steps) = (3, 5)
+    /// The number of parties at a barrier.
+    package static let parties = 3
+    /// The count of a latch.
+    package static let steps = 5
     package static let permits = 3
     /// The permits that a writer takes from a read-write lock; a reader takes one.
     package static let permitsOfWriter = 1 << 20

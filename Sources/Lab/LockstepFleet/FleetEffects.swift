@@ -7,18 +7,18 @@ struct FleetEffects {
     private var updates: [UInt64: FleetUpdate] = [:]
     private var done: Set<FleetUpdate> = []
     /// The violation, if two effects have the same identity.
-    private(set) var flaw: String?
+    private(set) var violation: String?
 
     /// A member has done an effect. Another may have done it before, under the same identity.
     mutating func note(_ update: FleetUpdate, version: UInt64) {
         done.insert(update)
         let known = updates.updateValue(update, forKey: version) ?? update
-        if known != update { flaw = flaw ?? "The effects of two updates have the same version, \(version)." }
+        if known != update { violation = violation ?? "The effects of two updates have the same version, \(version)." }
     }
 
     mutating func add(_ other: FleetEffects) {
         for (version, update) in other.updates { note(update, version: version) }
-        flaw = flaw ?? other.flaw
+        violation = violation ?? other.violation
     }
 
     /// The updates whose effects were asked for and not done.

@@ -62,7 +62,7 @@ struct FleetHistory {
     // MARK: - Violations
 
     /// The history's violation, as one sentence and the conflicting calls; nil if there is none.
-    var flaw: String? {
+    var violation: String? {
         for (thing, records) in calls.sorted(by: { $0.key < $1.key }) {
             do {
                 try Self.check(thing.part, records)

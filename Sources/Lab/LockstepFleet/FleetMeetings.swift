@@ -20,7 +20,7 @@ struct FleetMeetings {
     }
 
     /// Checks that all of a generation were let go, and none before all were there.
-    func checkGenerations() throws(FleetFlaw) {
+    func checkGenerations() throws(FleetViolation) {
         let meetings = meetings
         try checkOrder(of: meetings)
         // A client that died or gave up may have been released too, without learning of it.
@@ -28,11 +28,11 @@ struct FleetMeetings {
         var missing = 0
         for meeting in meetings.sorted(by: { $0.firstTold < $1.firstTold }) {
             guard meeting.released <= parties else {
-                throw FleetFlaw("Generation \(meeting.generation) let \(meeting.released) of \(parties) go.")
+                throw FleetViolation("Generation \(meeting.generation) let \(meeting.released) of \(parties) go.")
             }
             missing += parties - meeting.released
             guard missing <= unknown.count(where: { $0 <= meeting.firstTold }) else {
-                throw FleetFlaw("Generation \(meeting.generation) let go \(meeting.released) of \(parties) alone.")
+                throw FleetViolation("Generation \(meeting.generation) let go \(meeting.released) of \(parties) alone.")
             }
         }
     }
@@ -54,12 +54,12 @@ struct FleetMeetings {
     }
 
     /// Checks that each generation has a possible moment of release, and that these moments are in order.
-    private func checkOrder(of meetings: [Meeting]) throws(FleetFlaw) {
+    private func checkOrder(of meetings: [Meeting]) throws(FleetViolation) {
         var moment: UInt64 = 0
         for meeting in meetings {
             moment = max(moment, meeting.lastCame)
             guard moment <= meeting.firstTold else {
-                throw FleetFlaw("Generation \(meeting.generation) released a party too early.")
+                throw FleetViolation("Generation \(meeting.generation) released a party too early.")
             }
         }
     }
@@ -75,7 +75,7 @@ struct FleetMeetings {
 
     /// Checks that no client entered before all had arrived, that no more were inside than fit, and that none left
     /// before all clients known to have left were done.
-    func checkPresence() throws(FleetFlaw) {
+    func checkPresence() throws(FleetViolation) {
         let arrivals = records.filter { $0.call.action == .arrive }
         let visits = visits
         for arrival in arrivals {
@@ -84,16 +84,16 @@ struct FleetMeetings {
                 other.began <= entered && (visits[other.place]?.left ?? .max) >= arrival.began
             }
             guard present >= parties else {
-                throw FleetFlaw("A party entered when \(present) of \(parties) had come.")
+                throw FleetViolation("A party entered when \(present) of \(parties) had come.")
             }
         }
         for visit in visits.values {
             let others = visits.values.filter { $0.entered <= visit.done && visit.entered <= $0.done }
             guard others.allSatisfy({ $0.done <= visit.left }) else {
-                throw FleetFlaw("A party left before all were done.")
+                throw FleetViolation("A party left before all were done.")
             }
             let inside = others.count { $0.entered <= visit.entered }
-            guard inside <= parties else { throw FleetFlaw("\(inside) were inside, where \(parties) fit.") }
+            guard inside <= parties else { throw FleetViolation("\(inside) were inside, where \(parties) fit.") }
         }
     }
 

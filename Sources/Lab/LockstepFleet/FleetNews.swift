@@ -10,13 +10,13 @@ struct FleetNews {
         heard = records.filter { $0.call.action == .hear }
     }
 
-    func check() throws(FleetFlaw) {
+    func check() throws(FleetViolation) {
         try checkOrder()
         for record in heard { try check(record) }
     }
 
     /// Checks that there is one order of which each listener has heard a part.
-    private func checkOrder() throws(FleetFlaw) {
+    private func checkOrder() throws(FleetViolation) {
         var (next, previous): ([UInt64: UInt64], [UInt64: UInt64]) = ([:], [:])
         for record in heard {
             let news = record.answers.map(\.answer.output)
@@ -24,7 +24,7 @@ struct FleetNews {
                 let behind = next.updateValue(other, forKey: one)
                 let before = previous.updateValue(one, forKey: other)
                 guard behind ?? other == other, before ?? one == one else {
-                    throw FleetFlaw("\(one) is followed by \(other), but a listener hears another item there.")
+                    throw FleetViolation("\(one) is followed by \(other), but a listener hears another item there.")
                 }
             }
         }
@@ -36,20 +36,20 @@ struct FleetNews {
                 inOrder = inOrder + 1
             }
         }
-        guard inOrder == next.count else { throw FleetFlaw("Some hear in one order what others hear in another.") }
+        guard inOrder == next.count else { throw FleetViolation("Some hear in one order what others hear in another.") }
     }
 
-    private func check(_ hearing: FleetRecord) throws(FleetFlaw) {
+    private func check(_ hearing: FleetRecord) throws(FleetViolation) {
         var known: Set<UInt64> = []
         var latest = UInt64.min
         var version = UInt64.min
         for (answer, time) in hearing.answers {
             guard let saying = published[answer.output], saying.began <= time else {
-                throw FleetFlaw("A listener hears \(answer.output), which was not yet published.")
+                throw FleetViolation("A listener hears \(answer.output), which was not yet published.")
             }
-            guard known.insert(answer.output).inserted else { throw FleetFlaw("\(answer.output) is heard twice.") }
+            guard known.insert(answer.output).inserted else { throw FleetViolation("\(answer.output) is heard twice.") }
             guard saying.ended.map({ $0 >= latest }) ?? true, answer.version >= version else {
-                throw FleetFlaw("\(answer.output) is heard behind what was said later.")
+                throw FleetViolation("\(answer.output) is heard behind what was said later.")
             }
             latest = max(latest, saying.began)
             version = answer.version
@@ -58,7 +58,7 @@ struct FleetNews {
         guard let last = hearing.answers.last.flatMap({ published[$0.answer.output] }) else { return }
         for (number, saying) in published where saying.began >= hearing.began && !known.contains(number) {
             guard let ended = saying.ended, ended < last.began else { continue }
-            throw FleetFlaw("A listener missed \(number), but heard an item published after it.")
+            throw FleetViolation("A listener missed \(number), but heard an item published after it.")
         }
     }
 }

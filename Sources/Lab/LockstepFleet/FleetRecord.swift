@@ -94,7 +94,7 @@ struct FleetRecord {
 }
 
 /// An observation of a fleet's clients that no correct run can produce.
-struct FleetFlaw: Error, CustomStringConvertible {
+struct FleetViolation: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }

@@ -15,7 +15,7 @@ package struct FleetVerdict {
     /// The number of coordination calls checked.
     package let checked: UInt64
     /// The violation found in the coordination calls, if any.
-    package let flaw: String?
+    package let violation: String?
     private let hashes: [String]
 
     /// The final state of one replica.
@@ -33,10 +33,10 @@ package struct FleetVerdict {
     /// - Parameters:
     ///   - told: The results that the callers received for their last updates.
     ///   - wrongAnswers: The number of queries with wrong answers.
-    ///   - effectFlaw: The violation found in the effects, if any.
+    ///   - effectViolation: The violation found in the effects, if any.
     init(
         _ replicas: [Replica], acknowledged callers: [(caller: UInt64, sequence: UInt64)],
-        told: [FleetUpdate: UInt64] = [:], wrongAnswers: UInt64 = 0, effectFlaw: String? = nil,
+        told: [FleetUpdate: UInt64] = [:], wrongAnswers: UInt64 = 0, effectViolation: String? = nil,
         _ history: FleetHistory = FleetHistory()
     ) {
         let wrongResults = replicas.map { replica in
@@ -44,7 +44,7 @@ package struct FleetVerdict {
         }
         wrong = wrongAnswers + UInt64(wrongResults.max() ?? 0)
         checked = history.count
-        flaw = history.flaw ?? effectFlaw
+        violation = history.violation ?? effectViolation
         acknowledged = callers.reduce(0) { $0 + $1.sequence }
         let missing = replicas.map { replica in
             callers.reduce(UInt64(0)) { missing, call in
@@ -58,7 +58,7 @@ package struct FleetVerdict {
         hashes = replicas.map { "\($0.name) \($0.end.hash.hexadecimal)" }
     }
 
-    package var isGood: Bool { lost == 0 && duplicated == 0 && wrong == 0 && isEqual && flaw == nil }
+    package var isGood: Bool { lost == 0 && duplicated == 0 && wrong == 0 && isEqual && violation == nil }
 
     /// The verdict as one sentence.
     package var sentence: String {
@@ -67,7 +67,7 @@ package struct FleetVerdict {
             return "\(what): \(lost.grouped) of them are lost, and \(duplicated.grouped) ran twice."
         }
         if wrong > 0 { return "\(what), and callers were told \(wrong.grouped) wrong result\(wrong == 1 ? "" : "s")." }
-        if let flaw { return flaw }
+        if let violation { return violation }
         if !isEqual { return "\(what), and the replicas differ: \(hashes.joined(separator: ", "))." }
         return "\(what), and each is on every replica exactly once."
     }

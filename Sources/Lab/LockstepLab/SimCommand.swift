@@ -46,9 +46,9 @@ struct SimCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
-            wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
+            wrong: \(CoordinationBug.names.joined(separator: ", ")). With --shards: \
             \(ShardBug.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
-            \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --byzantine: \
+            \(CollectiveBug.allCases.map(\.rawValue).joined(separator: ", ")). With --byzantine: \
             \(ByzantineBug.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
         )
@@ -126,17 +126,19 @@ struct SimCommand: AsyncParsableCommand {
         case durable(Rules, ClusterFaults)
         case recovery(Rules, ClusterFaults)
         case lasting(Rules)
-        case coordination(CoordinationFlaw?, ClusterFaults)
+        case coordination(CoordinationBug?, ClusterFaults)
         case shards(ShardBug?, ClusterFaults)
-        case collectives(CollectiveFlaw?, ClusterFaults)
+        case collectives(CollectiveBug?, ClusterFaults)
         case byzantine(ByzantineBug?)
     }
 
     private func subject() throws -> Subject {
-        guard !coordination else { return .coordination(try flaw(of: "coordination"), try clusterFaults() ?? .all) }
-        guard !shards else { return .shards(try flaw(of: "shards"), try clusterFaults() ?? .all) }
-        guard !collectives else { return .collectives(try flaw(of: "collectives"), try clusterFaults() ?? .all) }
-        guard !byzantine else { return .byzantine(try flaw(of: "Byzantine agreement")) }
+        guard !coordination else {
+            return .coordination(try injectedBug(of: "coordination"), try clusterFaults() ?? .all)
+        }
+        guard !shards else { return .shards(try injectedBug(of: "shards"), try clusterFaults() ?? .all) }
+        guard !collectives else { return .collectives(try injectedBug(of: "collectives"), try clusterFaults() ?? .all) }
+        guard !byzantine else { return .byzantine(try injectedBug(of: "Byzantine agreement")) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
         if lasting || !Rules.slowMembers.isSubset(of: rules) {
@@ -152,13 +154,13 @@ struct SimCommand: AsyncParsableCommand {
         return .cluster(rules, faults)
     }
 
-    private func flaw<Flaw: RawRepresentable<String> & CaseIterable>(of subject: String) throws -> Flaw? {
+    private func injectedBug<Bug: RawRepresentable<String> & CaseIterable>(of subject: String) throws -> Bug? {
         guard let brokenRule else { return nil }
-        guard let flaw = Flaw(rawValue: brokenRule) else {
-            let names = Flaw.allCases.map(\.rawValue).joined(separator: ", ")
+        guard let bug = Bug(rawValue: brokenRule) else {
+            let names = Bug.allCases.map(\.rawValue).joined(separator: ", ")
             throw ValidationError("Nothing of \(subject) can be broken as '\(brokenRule)', only: \(names).")
         }
-        return flaw
+        return bug
     }
 
     private func rules() throws -> Rules {
@@ -214,20 +216,20 @@ struct SimCommand: AsyncParsableCommand {
             let result = LastingSimulation(seed: seed, rules: rules, isTraced: true).run()
             trace = result.trace
             violation = result.violation
-        case .coordination(let flaw, let faults):
-            let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+        case .coordination(let bug, let faults):
+            let result = CoordinationSimulation(seed: seed, faults: faults, injectedBug: bug, isTraced: true).run()
             trace = result.trace
             violation = result.violation
-        case .shards(let flaw, let faults):
-            let result = ShardSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+        case .shards(let bug, let faults):
+            let result = ShardSimulation(seed: seed, faults: faults, injectedBug: bug, isTraced: true).run()
             trace = result.trace
             violation = result.violation
-        case .collectives(let flaw, let faults):
-            let result = ClusterSimulation(collectiveSeed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+        case .collectives(let bug, let faults):
+            let result = ClusterSimulation(collectiveSeed: seed, faults: faults, injectedBug: bug, isTraced: true).run()
             trace = result.trace
             violation = result.violation
-        case .byzantine(let flaw):
-            let result = ByzantineSimulation(seed: seed, injectedBug: flaw, isTraced: true).run()
+        case .byzantine(let bug):
+            let result = ByzantineSimulation(seed: seed, injectedBug: bug, isTraced: true).run()
             trace = result.trace
             violation = result.violation
         }
@@ -246,13 +248,13 @@ struct SimCommand: AsyncParsableCommand {
             case .durable(let rules, let faults):
                 SimulationCampaign(seeds: range, durableWith: faults, rules: rules, drifts: drift)
             case .recovery(let rules, let faults): SimulationCampaign(seeds: range, recoveryWith: faults, rules: rules)
-            case .coordination(let flaw, let faults):
-                SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
-            case .shards(let flaw, let faults): SimulationCampaign(seeds: range, shardsWith: faults, flaw: flaw)
-            case .collectives(let flaw, let faults):
-                SimulationCampaign(seeds: range, collectivesWith: faults, flaw: flaw)
+            case .coordination(let bug, let faults):
+                SimulationCampaign(seeds: range, coordinationWith: faults, injectedBug: bug)
+            case .shards(let bug, let faults): SimulationCampaign(seeds: range, shardsWith: faults, injectedBug: bug)
+            case .collectives(let bug, let faults):
+                SimulationCampaign(seeds: range, collectivesWith: faults, injectedBug: bug)
             case .lasting(let rules): SimulationCampaign(lastingSeeds: range, rules: rules)
-            case .byzantine(let flaw): SimulationCampaign(byzantineSeeds: range, injectedBug: flaw)
+            case .byzantine(let bug): SimulationCampaign(byzantineSeeds: range, injectedBug: bug)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()

@@ -1,7 +1,7 @@
 import LockstepProcesses
 
 /// The timeout of a test that waits for a process. It is long enough for any machine, because no test is about time.
-package let patience = Duration.seconds(60)
+package let processTimeout = Duration.seconds(60)
 
 /// The result of a built program: of `lockstep`, `lockstep-lab` or `lockstep-demo`, as the first argument requires.
 package struct CommandRun {
@@ -14,7 +14,7 @@ package struct CommandRun {
     package init(_ arguments: String...) async throws { try await self.init(arguments) }
 
     package init(_ arguments: [String]) async throws {
-        (status, lines) = try await Self.start(arguments).finish(within: patience)
+        (status, lines) = try await Self.start(arguments).finish(within: processTimeout)
     }
 
     /// Starts the program.

@@ -14,8 +14,11 @@ struct CollectiveSimulationTests {
         #expect(counts.count == 9 && counts.values.allSatisfy { $0 >= 10 }, "\(counts)")
     }
 
-    @Test("The checkers notice each rule that is taken out", arguments: CollectiveFlaw.allCases)
-    func notices(flaw: CollectiveFlaw) {
-        #expect((1...200).contains { ClusterSimulation(collectiveSeed: $0, flaw: flaw).run().violation != nil })
+    @Test("The checkers notice each rule that is taken out", arguments: CollectiveBug.allCases)
+    func notices(injectedBug: CollectiveBug) {
+        #expect(
+            (1...200).contains {
+                ClusterSimulation(collectiveSeed: $0, injectedBug: injectedBug).run().violation != nil
+            })
     }
 }

@@ -13,24 +13,25 @@ struct CoordinationSimulationTests {
         }
     }
 
-    /// Each flaw, and the guarantee that it breaks.
-    static let flaws: [CoordinationFlaw: Violation.Property] = [
+    /// Each bug, and the guarantee that it breaks.
+    static let properties: [CoordinationBug: Violation.Property] = [
         .twoHolders: .holders, .sameToken: .tokens, .newNumber: .progress, .partOfAll: .generations, .kept: .progress,
         .untold: .holders, .noGrace: .holders, .earlyFinish: .items, .missedNews: .progress,
         .silentMinority: .following,
     ]
 
-    @Test("The coordination simulation detects each injected flaw", arguments: CoordinationFlaw.allCases)
-    func everyFlawIsFound(flaw: CoordinationFlaw) throws {
-        let property = try #require(Self.flaws[flaw])
-        // Only a holder that is cut off shows the flaw `untold`.
-        let faults: ClusterFaults = flaw == .untold ? .partition : .all
+    @Test("The coordination simulation detects each injected bug", arguments: CoordinationBug.allCases)
+    func everyBugIsFound(injectedBug: CoordinationBug) throws {
+        let property = try #require(Self.properties[injectedBug])
+        // Only a holder that is cut off shows the bug `untold`.
+        let faults: ClusterFaults = injectedBug == .untold ? .partition : .all
         let found = firstSeed { seed in
             var random = SeededRandom(seed: seed)
             let isSuited =
-                flaw != .untold || ClusterScenario.drawForCoordination(&random, faults: faults).isolatesAMember
+                injectedBug != .untold || ClusterScenario.drawForCoordination(&random, faults: faults).isolatesAMember
             return isSuited
-                && CoordinationSimulation(seed: seed, faults: faults, flaw: flaw).run().violation?.property == property
+                && CoordinationSimulation(seed: seed, faults: faults, injectedBug: injectedBug).run().violation?
+                    .property == property
         }
         let seed = try #require(found)
         #expect(CoordinationSimulation(seed: seed, faults: faults).run().violation == nil, "seed \(seed)")

@@ -16,7 +16,10 @@ struct ShardSimulationTests {
     }
 
     @Test("The checkers notice each rule that is taken out", arguments: ShardBug.allCases)
-    func notices(flaw: ShardBug) {
-        #expect((1...200).contains { ShardSimulation(seed: $0, faults: [], flaw: flaw).run().violation != nil })
+    func notices(injectedBug: ShardBug) {
+        #expect(
+            (1...200).contains {
+                ShardSimulation(seed: $0, faults: [], injectedBug: injectedBug).run().violation != nil
+            })
     }
 }

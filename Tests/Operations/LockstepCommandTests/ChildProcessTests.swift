@@ -12,7 +12,7 @@ struct ChildProcessTests {
     @Test("A child's standard output and standard error are read line by line")
     func givesTheLinesOfOutputAndErrors() async throws {
         let child = try shell("echo one; echo two >&2; printf three")
-        let (status, lines) = try await child.finish(within: patience)
+        let (status, lines) = try await child.finish(within: processTimeout)
         #expect(status == .code(0))
         #expect(lines == ["one", "two", "three"])
         #expect(child.isAtEnd)
@@ -20,8 +20,8 @@ struct ChildProcessTests {
 
     @Test("A child's status gives its exit code or signal")
     func saysHowAProcessEnded() async throws {
-        #expect(try await shell("exit 3").exitStatus(within: patience) == .code(3))
-        #expect(try await shell("kill -9 $$").exitStatus(within: patience) == .signal(SIGKILL))
+        #expect(try await shell("exit 3").exitStatus(within: processTimeout) == .code(3))
+        #expect(try await shell("kill -9 $$").exitStatus(within: processTimeout) == .signal(SIGKILL))
         #expect("\(ProcessStatus.code(3))" == "ended with exit code 3")
         #expect("\(ProcessStatus.signal(SIGKILL))" == "was ended by signal 9 (Killed)")
     }
@@ -29,17 +29,17 @@ struct ChildProcessTests {
     @Test("A line of a child can be awaited while the child runs")
     func givesLinesAsTheyCome() async throws {
         let child = try shell("echo ready; exec sleep 1000")
-        #expect(try await child.line(within: patience) { $0 == "ready" } == "ready")
+        #expect(try await child.line(within: processTimeout) { $0 == "ready" } == "ready")
         #expect(child.status == nil)
         child.terminate()
-        #expect(try await child.exitStatus(within: patience) == .signal(SIGTERM))
+        #expect(try await child.exitStatus(within: processTimeout) == .signal(SIGTERM))
     }
 
     @Test("Waiting for a line that never comes throws an error with the child's output")
     func missingLineErrorHasTheOutput() async throws {
         let child = try shell("echo something else")
         let error = try await #require(throws: ProcessError.self) {
-            try await child.line(within: patience) { $0 == "ready" }
+            try await child.line(within: processTimeout) { $0 == "ready" }
         }
         #expect(error.description.contains("something else"))
     }
@@ -47,7 +47,7 @@ struct ChildProcessTests {
     @Test("A child can be stopped and resumed")
     func stopsAndResumes() async throws {
         let child = try shell("echo ready; exec sleep 1000")
-        _ = try await child.line(within: patience)
+        _ = try await child.line(within: processTimeout)
         child.stop()
         #expect(try await state(of: child.id, becomes: "T"))
         child.resume()
@@ -58,7 +58,7 @@ struct ChildProcessTests {
     func childThatIgnoresSIGTERMIsKilled() async throws {
         let stubborn = try shell("trap '' TERM; echo ready; while :; do sleep 1000; done")
         let willing = try shell("echo ready; exec sleep 1000")
-        for child in [stubborn, willing] { _ = try await child.line(within: patience) }
+        for child in [stubborn, willing] { _ = try await child.line(within: processTimeout) }
         ChildProcess.end([stubborn, willing], grace: .milliseconds(100))
         #expect(stubborn.status == .signal(SIGKILL))
         #expect(willing.status == .signal(SIGTERM))
@@ -84,7 +84,7 @@ struct ChildProcessTests {
         try await withThrowingTaskGroup { group in
             for number in 0..<20 {
                 group.addTask {
-                    let (_, lines) = try await shell("echo \(number)").finish(within: patience)
+                    let (_, lines) = try await shell("echo \(number)").finish(within: processTimeout)
                     #expect(lines == ["\(number)"])
                 }
             }

@@ -9,7 +9,8 @@ struct CommandLineTests {
         for (program, own, other) in [
             ("lockstep", ["status", "doctor"], "perf"), ("lockstep-lab", ["perf", "soak", "sim"], "status"),
         ] {
-            let run = try await ChildProcess(ExecutableFolder.path(of: program), ["--help"]).finish(within: patience)
+            let run = try await ChildProcess(ExecutableFolder.path(of: program), ["--help"]).finish(
+                within: processTimeout)
             #expect(run.status == .code(0))
             let listed = run.lines.filter { $0.hasPrefix("  ") }.compactMap { $0.split(separator: " ").first }.map(
                 String.init)
@@ -37,9 +38,9 @@ struct CommandLineTests {
             print(reader.recv(65536).decode(), end="")
             """
         let path = try ExecutableFolder.path(of: program)
-        let whole = try await ChildProcess(path, ["--speed"]).finish(within: patience)
+        let whole = try await ChildProcess(path, ["--speed"]).finish(within: processTimeout)
         let first = try await ChildProcess("/usr/bin/python3", ["-c", printFirstWrite, path, "--speed"])
-            .finish(within: patience)
+            .finish(within: processTimeout)
         #expect(whole.lines.contains { $0.contains("--speed") })
         #expect(first.lines == whole.lines)
     }

@@ -11,7 +11,7 @@ import Testing
 @Suite("The status command", .serialized)
 struct StatusProcessTests {
     private func cluster(of demo: ChildProcess) async throws -> String {
-        let line = try await demo.line(within: patience) { $0.contains("by the name demo-") }
+        let line = try await demo.line(within: processTimeout) { $0.contains("by the name demo-") }
         let words = line.split { " .,".contains($0) }
         return String(try #require(words.first { $0.hasPrefix("demo-") }))
     }
@@ -20,7 +20,7 @@ struct StatusProcessTests {
     func statusShowsMembersAndGroups() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain", "--members", "2"])
         let cluster = try await cluster(of: demo)
-        _ = try await demo.line(within: patience) { $0.contains("updates ") }
+        _ = try await demo.line(within: processTimeout) { $0.contains("updates ") }
 
         let text = try await CommandRun("status", "--cluster", cluster)
         #expect(text.status == .code(0), "\(text.text)")
@@ -43,16 +43,16 @@ struct StatusProcessTests {
             #expect(status["isActive"] as? Bool == true && status["divergence"] is NSNull)
         }
         demo.kill()
-        _ = try await demo.finish(within: patience)
+        _ = try await demo.finish(within: processTimeout)
     }
 
     @Test("The status command explains why a stopped member was removed")
     func statusExplainsARemoval() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let cluster = try await cluster(of: demo)
-        let line = try await demo.line(within: patience) { $0.hasPrefix("Processes: ") }
+        let line = try await demo.line(within: processTimeout) { $0.hasPrefix("Processes: ") }
         let stopped = try #require(processes(in: line).last)
-        _ = try await demo.line(within: patience) { $0.contains("updates ") }
+        _ = try await demo.line(within: processTimeout) { $0.contains("updates ") }
         #expect(kill(stopped.process, SIGSTOP) == 0)
         var text = ""
         while !text.contains("view 2 without charlie (silent): wedged after ") {
@@ -61,7 +61,7 @@ struct StatusProcessTests {
         #expect(text.contains("alpha did not hear charlie (silent)"), "\(text)")
         demo.kill()
         _ = kill(stopped.process, SIGKILL)
-        _ = try await demo.finish(within: patience)
+        _ = try await demo.finish(within: processTimeout)
     }
 
     @Test("The status command fails if no node of the cluster runs on the host")

@@ -17,7 +17,7 @@ struct StoreProcessTests {
         ])
         var lines: [String] = []
         for _ in 0..<3 {
-            lines.append(try await command.line(within: patience) { $0.contains("accepts Redis clients") })
+            lines.append(try await command.line(within: processTimeout) { $0.contains("accepts Redis clients") })
         }
         return (command, lines.sorted().compactMap { Int32($0.split(separator: " ").last?.filter(\.isNumber) ?? "") })
     }
@@ -26,7 +26,7 @@ struct StoreProcessTests {
     private func ask(_ node: Int, _ command: String) async throws -> String {
         let script = #"exec 3<>"/dev/tcp/$0/$1"; echo "$2" >&3; head -n 1 <&3 | tr -d '\r'"#
         return try await ChildProcess("/bin/bash", ["-c", script, host, "\(port + node)", command]).finish(
-            within: patience
+            within: processTimeout
         ).lines.joined()
     }
 
@@ -39,7 +39,7 @@ struct StoreProcessTests {
         #expect(try await ask(0, "INCR a") == ":1")
         kill(nodes[0], SIGKILL)
         #expect(try await ask(1, "INCR a") == ":2")
-        _ = try await first.line(within: patience) { $0.hasPrefix("node-1 accepts") }
+        _ = try await first.line(within: processTimeout) { $0.hasPrefix("node-1 accepts") }
         #expect(try await ask(0, "INCR a") == ":3")
         let client = try await Client.connect(ClientConfiguration(cluster: "store-\(port)"))
         var watch = try await client.namespace().watch().makeAsyncIterator()
@@ -69,7 +69,7 @@ struct StoreProcessTests {
                 "LOCKSTEP_MEMORY_LIMIT_BYTES=100000000", ExecutableFolder.path(of: "lockstep"), "store", "--data",
                 folder.path, "--bind", host, "--port", "\(port)",
             ])
-        _ = try await command.line(within: patience) { $0.contains("accepts Redis clients") }
+        _ = try await command.line(within: processTimeout) { $0.contains("accepts Redis clients") }
         let fill = "for i = 1, 500 do redis.call('set', redis.call('incr', 'count'), string.rep('x', 2000)) end"
         while try await !ask(0, "EVAL \"\(fill)\" 0").hasPrefix("-OOM") {}
         _ = try await ask(0, "EVAL \"for i = 1, redis.call('get', 'count'), 2 do redis.call('del', i) end\" 0")
@@ -82,7 +82,7 @@ struct StoreProcessTests {
         let folder = try TemporaryFolder()
         let arguments = ["store", "--data", folder.path, "--bind", host, "--port", "\(port)"]
         let first = try CommandRun.start(arguments + ["--files-history", "4MiB"])
-        _ = try await first.line(within: patience) { $0.contains("accepts Redis clients") }
+        _ = try await first.line(within: processTimeout) { $0.contains("accepts Redis clients") }
         first.kill()
         first.waitForExit()
         #expect(truncate("\(folder.path)/files-history", 0) == 0)

@@ -88,9 +88,8 @@ struct NovelCall: Codable {
 
     init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
-        (number, padding) = try (
-            fields.decode(UInt64.self, forKey: .number), fields.decode([UInt8].self, forKey: .padding)
-        )
+        number = try fields.decode(UInt64.self, forKey: .number)
+        padding = try fields.decode([UInt8].self, forKey: .padding)
         // Schema discovery decodes 0, so both builds have the same schema.
         if number > 0, Self.build == 0 { throw Unknown() }
     }

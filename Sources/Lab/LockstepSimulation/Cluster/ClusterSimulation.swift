@@ -105,7 +105,7 @@ package struct ClusterSimulation: Sendable {
     }
 
     /// The number of timeouts allowed for recovery after the faults have ended.
-    static let patience: Int64 = 60
+    static let recoveryTimeouts: Int64 = 60
 
     private func run(_ world: ClusterWorld) -> Bool {
         let scenario = world.scenario
@@ -119,7 +119,7 @@ package struct ClusterSimulation: Sendable {
             world.finish(isAtRest: false)
             return false
         }
-        let end = settled + Self.patience * scenario.settings.timeout
+        let end = settled + Self.recoveryTimeouts * scenario.settings.timeout
         if !world.run(to: end, until: { world.isAtRest }), world.violation == nil {
             // A bad update that has waited for its group may since have ended a member that the cluster needs.
             if world.lastBadUpdate >= settled, !world.hasMajority {
@@ -168,7 +168,7 @@ extension ClusterWorld {
         heal()
         run(to: clock.now + 2 * timeout)
         guard hasMajority else { return false }
-        if run(to: clock.now + ClusterSimulation.patience * timeout, until: { isAtRest }) {
+        if run(to: clock.now + ClusterSimulation.recoveryTimeouts * timeout, until: { isAtRest }) {
             return true
         }
         if hasMajority { reportStall() }

@@ -11,7 +11,7 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     fileprivate static let lastSteps = 3
 
     fileprivate unowned let world: ClusterWorld
-    fileprivate let flaw: CollectiveFlaw?
+    fileprivate let injectedBug: CollectiveBug?
     fileprivate var options = Team.Options()
     private var programs: [CollectiveProgram] = []
     /// The first outcome of each step that a participant has reported: its contributors, or the error of all.
@@ -21,9 +21,9 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     /// The updates of a second group, each with the ID that it had at first.
     fileprivate var calls: [CallID?] = []
 
-    init(_ world: ClusterWorld, flaw: CollectiveFlaw?) {
+    init(_ world: ClusterWorld, injectedBug: CollectiveBug?) {
         self.world = world
-        self.flaw = flaw
+        self.injectedBug = injectedBug
     }
 
     var groups: [GroupID] { [Collectives.group] }
@@ -34,7 +34,7 @@ final class CollectiveWorkload: Workload, @unchecked Sendable {
     }
 
     func makeProgram(on engine: ClusterEngine) -> any Program {
-        engine.member.pollers.bulk?.injectedBug.withLock { $0 = flaw?.ofBulk }
+        engine.member.pollers.bulk?.injectedBug.withLock { $0 = injectedBug?.ofBulk }
         programs.append(CollectiveProgram(engine, self))
         return programs[programs.count - 1]
     }
@@ -90,7 +90,7 @@ private final class CollectiveProgram: Program, @unchecked Sendable {
     }
 
     private func run() async {
-        let tuning = Collectives.Tuning(oneRoundBytesMax: 512, repeatsAttempts: workload.flaw != .oneAttempt)
+        let tuning = Collectives.Tuning(oneRoundBytesMax: 512, repeatsAttempts: workload.injectedBug != .oneAttempt)
         guard let collectives = try? await Collectives(on: engine.member, named: engine.process.name, tuning), isAlive
         else { return }
         lastSteps = world.random.oneIn(4) ? [0, 0] : [0]

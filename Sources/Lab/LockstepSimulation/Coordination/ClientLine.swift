@@ -9,7 +9,7 @@ final class ClientLine {
 
     let process: ClusterProcess
     private weak var client: CoordinationClient?
-    private let flaw: CoordinationFlaw?
+    private let injectedBug: CoordinationBug?
     private var world: ClusterWorld { process.world }
     private weak var clientSocket: SimulatedSocket?
     private weak var nodeSocket: SimulatedSocket?
@@ -20,10 +20,10 @@ final class ClientLine {
     /// The time since which the client could have known that the node has no majority; nil if it could not.
     private var strandedSince: Int64?
 
-    init(_ client: CoordinationClient, _ process: ClusterProcess, flaw: CoordinationFlaw?) {
+    init(_ client: CoordinationClient, _ process: ClusterProcess, injectedBug: CoordinationBug?) {
         self.client = client
         self.process = process
-        self.flaw = flaw
+        self.injectedBug = injectedBug
     }
 
     /// Returns the client's end.
@@ -66,7 +66,7 @@ final class ClientLine {
 
     private func carry(_ message: [UInt8]?, from end: End) {
         if end == .client { isInUse = message.map { isInUse || SimulatedSocket.needsMajority($0) } ?? false }
-        switch (flaw, end) {
+        switch (injectedBug, end) {
         case (.missedNews, .node):
             if message.map(SimulatedSocket.isNews) == true, world.random.oneIn(5) { return }
         case (.newNumber, .client):

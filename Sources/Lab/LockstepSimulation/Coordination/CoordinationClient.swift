@@ -144,7 +144,7 @@ final class CoordinationClient: @unchecked Sendable {
         guard let process = world.alive.first(where: { $0.index == node }) else { return nil }
         connectionCount += 1
         world.trace.note(at: world.clock.now, "\(name) connects with \(process.name)")
-        let line = ClientLine(self, process, flaw: workload.flaw)
+        let line = ClientLine(self, process, injectedBug: workload.injectedBug)
         lines.append(line)
         return line.open()
     }

@@ -21,7 +21,7 @@ final class CoordinationParty: @unchecked Sendable {
         workload.add(self)
     }
 
-    /// Runs the errands of `count` users; false if the process is no longer in the cluster.
+    /// Runs the activities of `count` users; false if the process is no longer in the cluster.
     func run(users count: Int) async -> Bool {
         let readers = [Task { await readMessages() }, Task { await readLeaders() }]
         defer { readers.forEach { $0.cancel() } }

@@ -18,14 +18,14 @@ final class CoordinationProgram: Program, @unchecked Sendable {
 
     private func run() async {
         let scenario = workload.scenario
-        let flaw = workload.flaw
+        let injectedBug = workload.injectedBug
         let grace = Duration.nanoseconds(ClusterWorld.stamp(scenario.grace))
         var options = GroupOptions()
         options.changesKept = scenario.changesKept
         do {
             let coordination = try await Coordination(
-                on: engine.member, grace: flaw == .noGrace ? .zero : grace,
-                holdTimeout: flaw == .untold ? .seconds(3600) : grace * 4 / 5, options)
+                on: engine.member, grace: injectedBug == .noGrace ? .zero : grace,
+                holdTimeout: injectedBug == .untold ? .seconds(3600) : grace * 4 / 5, options)
             guard !engine.hasEnded else { return }
             let process = engine.process
             let party = CoordinationParty(process.name, coordination, workload) { process.isAlive && process.runs }
@@ -39,7 +39,7 @@ final class CoordinationProgram: Program, @unchecked Sendable {
     func prepareToLeave() async { await party?.coordination.prepareToLeave() }
 
     func note(hasMajority: Bool) {
-        if workload.flaw != .silentMinority { engine.member.tellClients(hasMajority: hasMajority) }
+        if workload.injectedBug != .silentMinority { engine.member.tellClients(hasMajority: hasMajority) }
     }
 
     func end() {

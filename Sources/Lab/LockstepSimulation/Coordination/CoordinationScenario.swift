@@ -18,7 +18,7 @@ struct CoordinationScenario: Sendable {
     }
 
     /// A kind of task that a user performs.
-    enum Errand: CaseIterable, Sendable {
+    enum Activity: CaseIterable, Sendable {
         case lock
         case readWrite
         case semaphore
@@ -39,13 +39,13 @@ struct CoordinationScenario: Sendable {
     let clientCount: Int
     let usersPerMember: Int
     let usersPerClient: Int
-    /// The errands from which the users of this run choose, one at a time.
-    private(set) var errands: [Errand]
+    /// The activities from which the users of this run choose, one at a time.
+    private(set) var activities: [Activity]
     /// The number of primitives of each kind.
     private(set) var keyCount: Int
     /// The number of published changes that a replica keeps.
     let changesKept: Int
-    /// The longest pause between two errands; holds last up to twice as long.
+    /// The longest pause between two activities; holds last up to twice as long.
     private(set) var longestPause: Int
     /// The number of parties at a barrier, and whether all fail when one of them goes.
     let parties: Int
@@ -60,8 +60,8 @@ struct CoordinationScenario: Sendable {
         clientCount = random.pick([0, 1, 2, 3])
         usersPerMember = random.pick([1, 1, 2, 3])
         usersPerClient = random.pick([1, 2])
-        let kinds = random.shuffled(Errand.allCases)
-        errands = Array(kinds.prefix(random.pick([1, 1, 2, 3, 12])))
+        let kinds = random.shuffled(Activity.allCases)
+        activities = Array(kinds.prefix(random.pick([1, 1, 2, 3, 12])))
         keyCount = random.pick([1, 1, 2])
         changesKept = random.pick([4, 64, 1024])
         longestPause = random.pick([1_000, 4_000, 12_000])
@@ -70,7 +70,7 @@ struct CoordinationScenario: Sendable {
         drawEvents(&random, cluster.healTime)
         // One lock with holds that outlast the grace, so that the member that is cut off often holds it.
         if cluster.isolatesAMember {
-            errands = [.lock]
+            activities = [.lock]
             keyCount = 1
             longestPause = 12_000
             grace = 2 * timeout

@@ -7,12 +7,14 @@ import LockstepProtocol
 package struct CoordinationSimulation {
     private let simulation: ClusterSimulation
 
-    /// - Parameter flaw: A defect to inject, to see that the checkers notice.
-    package init(seed: UInt64, faults: ClusterFaults = .all, flaw: CoordinationFlaw? = nil, isTraced: Bool = false) {
+    /// - Parameter injectedBug: A defect to inject, to see that the checkers notice.
+    package init(
+        seed: UInt64, faults: ClusterFaults = .all, injectedBug: CoordinationBug? = nil, isTraced: Bool = false
+    ) {
         simulation = ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
             .drawForCoordination(&random, faults: faults)
         } workload: { world in
-            CoordinationWorkload(world, flaw: flaw)
+            CoordinationWorkload(world, injectedBug: injectedBug)
         }
     }
 
@@ -22,7 +24,9 @@ package struct CoordinationSimulation {
 
 extension SimulationCampaign {
     /// Runs of coordination, with faults.
-    package init(seeds: Range<UInt64>, coordinationWith faults: ClusterFaults, flaw: CoordinationFlaw? = nil) {
-        self.init(seeds: seeds) { CoordinationSimulation(seed: $0, faults: faults, flaw: flaw).run().outcome }
+    package init(seeds: Range<UInt64>, coordinationWith faults: ClusterFaults, injectedBug: CoordinationBug? = nil) {
+        self.init(seeds: seeds) {
+            CoordinationSimulation(seed: $0, faults: faults, injectedBug: injectedBug).run().outcome
+        }
     }
 }

@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepCoordination
 
-/// One task: it does one errand after the other until the faults are over, and then a last one.
+/// One task: it does one activity after the other until the faults are over, and then a last one.
 struct CoordinationUser: Sendable {
     private let party: CoordinationParty
     private let name: String
@@ -14,13 +14,13 @@ struct CoordinationUser: Sendable {
         self.party = party
     }
 
-    /// Runs the errands. Returns false if the process is no longer in the cluster.
+    /// Runs the activities. Returns false if the process is no longer in the cluster.
     func run() async -> Bool {
         do {
             while !workload.isClosing {
                 try await workload.sleep(pick(1...workload.scenario.longestPause))
                 try await attempt {
-                    try await run(workload.scenario.errands[pick(0...workload.scenario.errands.count - 1)])
+                    try await run(workload.scenario.activities[pick(0...workload.scenario.activities.count - 1)])
                 }
             }
             try await finish()
@@ -75,16 +75,16 @@ struct CoordinationUser: Sendable {
 
     private func pick(_ range: ClosedRange<Int>) -> Int { workload.world.random.pick(range) }
 
-    private func patience(_ range: ClosedRange<Int>) -> Duration {
+    private func drawTimeout(_ range: ClosedRange<Int>) -> Duration {
         .nanoseconds(ClusterWorld.stamp(Int64(pick(range))))
     }
 
-    private func run(_ errand: CoordinationScenario.Errand) async throws {
+    private func run(_ activity: CoordinationScenario.Activity) async throws {
         let key = "\(pick(1...workload.scenario.keyCount))"
-        note("begins with \(errand) \(key)")
+        note("begins with \(activity) \(key)")
         defer { note("ends") }
-        switch errand {
-        case .lock: try await lock(key, within: patience(500...20_000))
+        switch activity {
+        case .lock: try await lock(key, within: drawTimeout(500...20_000))
         case .readWrite: try await readOrWrite(key)
         case .semaphore: try await takePermits(key)
         case .election: try await lead(key)
@@ -135,7 +135,7 @@ struct CoordinationUser: Sendable {
 
     /// Keeps a hold for a while.
     private func keep(_ hold: CoordinationHold, _ token: FencingToken?) async throws {
-        let token = token.map { workload.flaw == .sameToken ? $0.value >> 3 : $0.value }
+        let token = token.map { workload.injectedBug == .sameToken ? $0.value >> 3 : $0.value }
         note("has \(hold.key)\(token.map { ", token \($0)" } ?? "")")
         workload.check { try workload.holds.begin(hold, token: token, at: now) }
         defer { hold.endedAt = hold.endedAt ?? now }
@@ -144,29 +144,29 @@ struct CoordinationUser: Sendable {
         try await workload.sleep(pick(10...(workload.isClosing ? 100 : longest)))
     }
 
-    private func lock(_ key: String, within patience: Duration?) async throws {
+    private func lock(_ key: String, within timeout: Duration?) async throws {
         let lock = coordination.lock(key)
         try await hold("lock/\(key)") { body in
-            switch workload.flaw {
+            switch workload.injectedBug {
             case .twoHolders:
                 try await coordination.semaphore("lock/\(key)", permits: 2)
-                    .withPermits(timeout: patience) { try await body(nil) }
-            case .kept where !workload.isClosing: try await body(try await lock.acquire(timeout: patience).token)
-            default: try await lock.withLock(timeout: patience, body)
+                    .withPermits(timeout: timeout) { try await body(nil) }
+            case .kept where !workload.isClosing: try await body(try await lock.acquire(timeout: timeout).token)
+            default: try await lock.withLock(timeout: timeout, body)
             }
         }
     }
 
     private func readOrWrite(_ key: String) async throws {
         let lock = coordination.readWriteLock(key)
-        let patience = patience(500...20_000)
+        let timeout = drawTimeout(500...20_000)
         let all = 1 << 30
         if pick(1...3) == 1 {
             try await hold("readWriteLock/\(key)", capacity: all, weight: all) {
-                try await lock.withWriteLock(timeout: patience, $0)
+                try await lock.withWriteLock(timeout: timeout, $0)
             }
         } else {
-            try await hold("readWriteLock/\(key)", capacity: all) { try await lock.withReadLock(timeout: patience, $0) }
+            try await hold("readWriteLock/\(key)", capacity: all) { try await lock.withReadLock(timeout: timeout, $0) }
         }
     }
 
@@ -174,16 +174,16 @@ struct CoordinationUser: Sendable {
         let permits = 3
         let count = pick(1...3)
         let semaphore = try coordination.semaphore(key, permits: permits)
-        let patience = patience(500...20_000)
+        let timeout = drawTimeout(500...20_000)
         try await hold("semaphore/\(key)", capacity: permits, weight: count) { body in
-            try await semaphore.withPermits(count, timeout: patience) { try await body(nil) }
+            try await semaphore.withPermits(count, timeout: timeout) { try await body(nil) }
         }
     }
 
     private func lead(_ key: String) async throws {
         let election = coordination.election(key)
-        let patience = patience(500...20_000)
-        try await hold("election/\(key)") { try await election.whileLeader(as: name, timeout: patience, $0) }
+        let timeout = drawTimeout(500...20_000)
+        try await hold("election/\(key)") { try await election.whileLeader(as: name, timeout: timeout, $0) }
     }
 
     // MARK: - Meetings
@@ -194,8 +194,8 @@ struct CoordinationUser: Sendable {
             key, parties: scenario.parties, departure: scenario.breaks ? .breaks : .isForgotten)
         let visit = workload.meetings.begin(key, party, at: now)
         do {
-            let generation = try await barrier.wait(timeout: patience(1_000...30_000))
-            guard workload.flaw != .partOfAll || !workload.world.random.oneIn(3) else { return }
+            let generation = try await barrier.wait(timeout: drawTimeout(1_000...30_000))
+            guard workload.injectedBug != .partOfAll || !workload.world.random.oneIn(3) else { return }
             workload.meetings.noteReleased(visit, in: generation, at: now)
         } catch {
             workload.meetings.noteFailed(visit, at: now)
@@ -207,7 +207,7 @@ struct CoordinationUser: Sendable {
         let barrier = try coordination.doubleBarrier(key, parties: workload.scenario.parties)
         let visit = workload.meetings.begin(key, party, at: now, isDouble: true)
         do {
-            try await barrier.run(timeout: patience(1_000...30_000)) { [self] in
+            try await barrier.run(timeout: drawTimeout(1_000...30_000)) { [self] in
                 workload.check { try workload.meetings.noteWork(visit, key, at: now) }
                 defer { workload.meetings.noteWorked(visit, at: now) }
                 try await workload.sleep(pick(10...workload.scenario.longestPause))
@@ -228,7 +228,7 @@ struct CoordinationUser: Sendable {
 
     private func waitForLatch(_ key: String) async throws {
         let count = pick(1...4)
-        try await coordination.countdownLatch(key, count: count).wait(timeout: patience(1_000...30_000))
+        try await coordination.countdownLatch(key, count: count).wait(timeout: drawTimeout(1_000...30_000))
         workload.check { try workload.meetings.notePassed(key, count: count) }
     }
 
@@ -250,11 +250,11 @@ struct CoordinationUser: Sendable {
 
     private func take(from key: String) async throws {
         let began = now
-        let item = try await queue(key).withNext(timeout: patience(500...10_000)) { [self] item in
+        let item = try await queue(key).withNext(timeout: drawTimeout(500...10_000)) { [self] item in
             workload.check { try workload.items.noteTaken(item, from: began) }
             try await hold("item \(item)") { try await $0(nil) }
             if !workload.isClosing, pick(1...6) == 1 { throw Undone() }
-            if workload.flaw != .earlyFinish { workload.items.noteFinishing(item) }
+            if workload.injectedBug != .earlyFinish { workload.items.noteFinishing(item) }
             return item
         }
         workload.items.noteFinished(item, at: now)

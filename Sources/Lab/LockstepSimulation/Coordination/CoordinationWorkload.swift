@@ -6,7 +6,7 @@ import LockstepCoordination
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 final class CoordinationWorkload: Workload, @unchecked Sendable {
     let scenario: CoordinationScenario
-    let flaw: CoordinationFlaw?
+    let injectedBug: CoordinationBug?
     let holds = HoldBook()
     let meetings: MeetingBook
     let items = ItemBook()
@@ -18,9 +18,9 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     private var clients: [CoordinationClient] = []
     private(set) var isClosing = false
 
-    init(_ world: ClusterWorld, flaw: CoordinationFlaw?) {
+    init(_ world: ClusterWorld, injectedBug: CoordinationBug?) {
         self.world = world
-        self.flaw = flaw
+        self.injectedBug = injectedBug
         scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
         meetings = MeetingBook(parties: scenario.parties)
     }

@@ -64,7 +64,7 @@ final class DirectoryDamage {
     }
 
     /// Flips a bit in the last batch of a directory, and returns a line for the fault; nil if its segment has no batch.
-    func flawLastBatch(of directory: SimulatedDirectory) -> String? {
+    func corruptLastBatch(of directory: SimulatedDirectory) -> String? {
         guard let tail = DirectoryContents(directory).tail, tail.offset > 0 else { return nil }
         paths.insert(directory.path)
         directory.flipBit(in: tail.segment.file, at: tail.offset - SimulatedDirectory.blockBytes)
@@ -86,7 +86,7 @@ final class DirectoryDamage {
         }
         let isThin = sets.contains(where: \.isThin)
         let first = damage(directories[0], contents[0], isThin: isThin)
-        // A recovery reads two logs, so only a second flaw shows that damage must not pass for a torn write. Two flaws that both
+        // A recovery reads two logs, so only a second corrupt batch shows that damage must not pass for a torn write. Two corruptions that both
         // look torn are beyond the promise.
         guard DirectoryContents(directories[0]).isDamaged, canSpare(2, of: contents, leaving: 1), !random.oneIn(3)
         else {

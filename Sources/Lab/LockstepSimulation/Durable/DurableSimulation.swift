@@ -98,7 +98,7 @@ private final class DurableRun {
         // These faults need intact directories. A bad block that no node has read becomes damage when its file is reused as the tail.
         guard !directories.contains(where: \.hasUnreadableBlock) else { return }
         switch random.pick(0...3) {
-        case 0: try flawLastBatch()
+        case 0: try corruptLastBatch()
         case 1: try putBackOldCopy()
         case 2: try restore()
         default: break
@@ -122,9 +122,9 @@ private final class DurableRun {
     // MARK: - Faults that need a certain past
 
     /// A bare majority answers. One holder then loses its last batch, and recovers with the directories that were absent.
-    private func flawLastBatch() throws(Violation) {
+    private func corruptLastBatch() throws(Violation) {
         try serve(on: setup.majority)
-        guard let line = damage.flawLastBatch(of: directories[0]) else { return }
+        guard let line = damage.corruptLastBatch(of: directories[0]) else { return }
         trace.note(at: time, line)
         directories[1...].reverse()
         try serve(on: DirectoryContents(directories[0]).isDamaged ? setup.nodeCount : setup.majority)

@@ -166,22 +166,23 @@ package final class SimulatedShard {
 
     /// Checks that a member that screens is given each sender's messages once, in their order.
     private func screen() throws(Violation) {
-        var flaw: String?
+        var violation: String?
         var counts = screenedCounts
         do {
             try multicast.screen { [group] message in
                 let sequence = counts[message.sender]
                 counts[message.sender] += 1
                 if !group.ledger.isPayload(message.payload, sequence, of: message.sender) {
-                    flaw =
-                        flaw ?? "Position \(message.position) is not message \(sequence) of member \(message.sender)."
+                    violation =
+                        violation
+                        ?? "Position \(message.position) is not message \(sequence) of member \(message.sender)."
                 }
                 return true
             }
-        } catch { flaw = flaw ?? "\(error)" }
+        } catch { violation = violation ?? "\(error)" }
         screenedCounts = counts
-        if let flaw {
-            throw Violation(.integrity, "Member \(member) screens wrong bytes. \(flaw)").inGroup(group.number)
+        if let violation {
+            throw Violation(.integrity, "Member \(member) screens wrong bytes. \(violation)").inGroup(group.number)
         }
     }
 

@@ -15,12 +15,12 @@ extension SimulatedSocket {
     package static func renumbered(_ bytes: [UInt8]) -> [UInt8]? {
         guard
             case .request(
-                let number, .update(let group, let id, let patience, let method, let baggage, let arguments))? =
+                let number, .update(let group, let id, let timeout, let method, let baggage, let arguments))? =
                 try? ClientMessage(decoding: bytes)
         else { return nil }
         let other = ClientCallID(session: id.session, sequence: id.sequence + 32, settled: id.settled)
         let request = ClientRequest.update(
-            group, other, patience: patience, method: method, baggage: baggage, arguments: arguments)
+            group, other, patience: timeout, method: method, baggage: baggage, arguments: arguments)
         return ClientMessage.request(number, request).encoded()
     }
 }

@@ -80,7 +80,7 @@ private final class RecoveryRun {
             world.run(to: world.scenario.healTime)
             keepSomeDown()
             world.heal()
-            let end = world.clock.now + ClusterSimulation.patience * world.scenario.settings.timeout
+            let end = world.clock.now + ClusterSimulation.recoveryTimeouts * world.scenario.settings.timeout
             if !world.run(to: end, until: { world.isAtRest }) { reportStall() }
         } else {
             reportStall()

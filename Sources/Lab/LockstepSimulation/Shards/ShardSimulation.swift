@@ -9,21 +9,21 @@ import LockstepTesting
 package struct ShardSimulation: Sendable {
     private let seed: UInt64
     private let faults: ClusterFaults
-    private let flaw: ShardBug?
+    private let injectedBug: ShardBug?
     private let isTraced: Bool
 
-    /// - Parameter flaw: A rule to take out, to see that the checkers notice.
-    package init(seed: UInt64, faults: ClusterFaults = .all, flaw: ShardBug? = nil, isTraced: Bool = false) {
+    /// - Parameter injectedBug: A rule to take out, to see that the checkers notice.
+    package init(seed: UInt64, faults: ClusterFaults = .all, injectedBug: ShardBug? = nil, isTraced: Bool = false) {
         self.seed = seed
         self.faults = faults
-        self.flaw = flaw
+        self.injectedBug = injectedBug
         self.isTraced = isTraced
     }
 
     /// Runs to the end, or to the first broken promise.
     package func run() -> ClusterSimulation.Result {
         var random = SeededRandom(seed: seed)
-        let setup = ShardSetup(&random, flaw: flaw)
+        let setup = ShardSetup(&random, injectedBug: injectedBug)
         guard let durable = setup.durable else {
             return ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
                 var scenario = ClusterScenario.drawForCoordination(&random, faults: faults)
@@ -103,21 +103,21 @@ struct ShardSetup: Sendable {
     let durable: DurableSetup?
     private(set) var tuning = ShardTuning()
 
-    init(_ random: inout SeededRandom, flaw: ShardBug?) {
+    init(_ random: inout SeededRandom, injectedBug: ShardBug?) {
         firstCount = random.pick(1...ShardWorkload.shardsMax)
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
         let way: Upgrade = durable != nil && random.oneIn(2) ? .atRestart : .rolling
         let upgrades = random.oneIn(2)
-        switch flaw {
+        switch injectedBug {
         case nil: upgrade = upgrades ? way : nil
         case .noMigration, .newFormEarly, .ownParts: upgrade = way
-        // An upgrade makes a run several times longer, and the other flaws need none.
+        // An upgrade makes a run several times longer, and the other bugs need none.
         default: upgrade = nil
         }
         tuning.partEntries = 1
         tuning.partSlots = 16_384
-        tuning.injectedBug = flaw
+        tuning.injectedBug = injectedBug
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
 
@@ -145,7 +145,7 @@ extension ClusterScenario {
 
 extension SimulationCampaign {
     /// Runs of shards, with faults.
-    package init(seeds: Range<UInt64>, shardsWith faults: ClusterFaults, flaw: ShardBug? = nil) {
-        self.init(seeds: seeds) { ShardSimulation(seed: $0, faults: faults, flaw: flaw).run().outcome }
+    package init(seeds: Range<UInt64>, shardsWith faults: ClusterFaults, injectedBug: ShardBug? = nil) {
+        self.init(seeds: seeds) { ShardSimulation(seed: $0, faults: faults, injectedBug: injectedBug).run().outcome }
     }
 }

@@ -48,7 +48,7 @@ struct DemoProcessTests {
         let demo = try CommandRun.start(["demo", "--seconds", "4", "--plain"])
         let members = try await membersAtWork(in: demo)
         #expect(kill(members[2].process, SIGKILL) == 0)
-        let (status, lines) = try await demo.finish(within: patience)
+        let (status, lines) = try await demo.finish(within: processTimeout)
         #expect(status == .code(1))
         let obituary = "charlie (process \(members[2].process)) was ended by signal 9 (Killed)."
         #expect(lines.contains(obituary), "\(lines)")
@@ -60,7 +60,7 @@ struct DemoProcessTests {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let members = try await membersAtWork(in: demo)
         demo.signal(signal)
-        let (status, lines) = try await demo.finish(within: patience)
+        let (status, lines) = try await demo.finish(within: processTimeout)
         #expect(status == .signal(signal), "as shells write it, 128 and the signal")
         #expect(lines.last == "Stopped. All members have been ended.")
         expectGone(members.map(\.process))
@@ -71,7 +71,7 @@ struct DemoProcessTests {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let members = try await membersAtWork(in: demo)
         demo.kill()
-        _ = try await demo.finish(within: patience)
+        _ = try await demo.finish(within: processTimeout)
         // They belong to init now, which may take its time to reap them.
         for member in members {
             while let state = processState(member.process), state != "Z" {
@@ -96,8 +96,8 @@ struct DemoProcessTests {
     // MARK: - Parts
 
     private func membersAtWork(in demo: ChildProcess) async throws -> [(name: Substring, process: Int32)] {
-        let line = try await demo.line(within: patience) { $0.hasPrefix("Processes: ") }
-        _ = try await demo.line(within: patience) { $0.contains("updates ") }
+        let line = try await demo.line(within: processTimeout) { $0.hasPrefix("Processes: ") }
+        _ = try await demo.line(within: processTimeout) { $0.contains("updates ") }
         let members = processes(in: line)
         try #require(members.count == 3)
         return members

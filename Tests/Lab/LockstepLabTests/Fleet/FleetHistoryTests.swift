@@ -48,7 +48,7 @@ struct FleetHistoryTests {
     }
 
     /// Returns the violation in the steps of members that stay to the end (`present`) and of those that do not (`out`).
-    private func flaw(_ present: [Step]..., out: [Step] = []) -> String? {
+    private func violation(_ present: [Step]..., out: [Step] = []) -> String? {
         var history = FleetHistory()
         for (place, steps) in (present + [out]).enumerated() {
             var member = FleetHistory.Member()
@@ -59,7 +59,7 @@ struct FleetHistoryTests {
             }
             history.add(member, process: pid_t(100 + place), isOut: place == present.count)
         }
-        return history.flaw
+        return history.violation
     }
 
     // MARK: - Locks
@@ -77,37 +77,37 @@ struct FleetHistoryTests {
 
     @Test("The history check detects two simultaneous holders", arguments: [FleetCall.Part.lock, .office])
     func twoHoldersAreFound(part: FleetCall.Part) throws {
-        let sentence = try #require(flaw(hold(part, token: 5, 1...10), hold(part, token: 6, 3...6)))
+        let sentence = try #require(violation(hold(part, token: 5, 1...10), hold(part, token: 6, 3...6)))
         #expect(sentence.hasPrefix("The \(part) 1 was not what its callers saw: "), "\(sentence)")
-        #expect(flaw(hold(part, token: 5, 1...5), hold(part, token: 6, 3...9)) == nil)
+        #expect(violation(hold(part, token: 5, 1...5), hold(part, token: 6, 3...9)) == nil)
     }
 
     @Test("A lock may pass on without a release only if its holder is gone")
     func lockPassesOnOnlyIfHolderIsGone() {
         let holder = [Step(0, .lock, .acquire, 1, gives: 5, at: 1...2)]
-        #expect(flaw(hold(token: 6, 3...6), out: holder) == nil)
-        #expect(flaw(hold(token: 6, 3...6), holder) != nil)
+        #expect(violation(hold(token: 6, 3...6), out: holder) == nil)
+        #expect(violation(hold(token: 6, 3...6), holder) != nil)
     }
 
     @Test("The history check detects a fencing token that does not grow")
     func aTokenThatDoesNotGrowIsFound() {
-        #expect(flaw(hold(token: 5, 1...3), hold(token: 5, 4...8)) != nil)
-        #expect(flaw(hold(token: 5, 1...3), hold(token: 6, 4...8)) == nil)
+        #expect(violation(hold(token: 5, 1...3), hold(token: 5, 4...8)) != nil)
+        #expect(violation(hold(token: 5, 1...3), hold(token: 6, 4...8)) == nil)
     }
 
     @Test("The history check detects an overdrawn semaphore and a falling token")
     func tooManyPermitsAreFound() {
-        #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 5, 3...6)) == nil)
-        #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 2, token: 6, 3...6)) != nil)
-        #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 4, 3...6)) != nil)
+        #expect(violation(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 5, 3...6)) == nil)
+        #expect(violation(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 2, token: 6, 3...6)) != nil)
+        #expect(violation(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 4, 3...6)) != nil)
     }
 
     @Test("The history check allows concurrent readers but no concurrent writer")
     func concurrentWriterIsDetected() {
         let all = UInt64(FleetCall.permitsOfWriter)
-        #expect(flaw(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, token: 5, 3...6)) == nil)
-        #expect(flaw(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, all, token: 6, 3...6)) != nil)
-        #expect(flaw(hold(.readWriteLock, token: 5, 1...3), hold(.readWriteLock, all, token: 5, 4...8)) != nil)
+        #expect(violation(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, token: 5, 3...6)) == nil)
+        #expect(violation(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, all, token: 6, 3...6)) != nil)
+        #expect(violation(hold(.readWriteLock, token: 5, 1...3), hold(.readWriteLock, all, token: 5, 4...8)) != nil)
     }
 
     // MARK: - Meetings
@@ -121,30 +121,30 @@ struct FleetHistoryTests {
     @Test("The history check detects a barrier generation with too few or too many parties")
     func aGenerationThatIsNotWholeIsFound() {
         let times: [ClosedRange<UInt64>] = [1...9, 2...8, 3...7]
-        #expect(flaw(arrivals([5, 5, 5], times)) == nil)
-        #expect(flaw(arrivals([5, 5, 0], times)) != nil, "one was turned away")
-        #expect(flaw(arrivals([5, 5], times)) != nil, "one is missing")
-        #expect(flaw(arrivals([5, 5, 5, 5], times + [3...7])) != nil, "one too many")
-        #expect(flaw(arrivals([5, 5, 6], times)) != nil, "one alone")
+        #expect(violation(arrivals([5, 5, 5], times)) == nil)
+        #expect(violation(arrivals([5, 5, 0], times)) != nil, "one was turned away")
+        #expect(violation(arrivals([5, 5], times)) != nil, "one is missing")
+        #expect(violation(arrivals([5, 5, 5, 5], times + [3...7])) != nil, "one too many")
+        #expect(violation(arrivals([5, 5, 6], times)) != nil, "one alone")
     }
 
     @Test("An unanswered arrival counts for at most one barrier generation")
     func unansweredArrivalCountsAtMostOnce() {
         let others = arrivals([5, 5], [1...9, 2...8])
-        #expect(flaw(others, out: [Step(0, .barrier, .arrive, from: 3)]) == nil)
-        #expect(flaw(others, out: [Step(0, .barrier, .arrive, from: 9)]) != nil, "it came later")
+        #expect(violation(others, out: [Step(0, .barrier, .arrive, from: 3)]) == nil)
+        #expect(violation(others, out: [Step(0, .barrier, .arrive, from: 9)]) != nil, "it came later")
         let next = arrivals([6, 6], [10...19, 12...18])
-        #expect(flaw(others, next, out: [Step(0, .barrier, .arrive, from: 3)]) != nil, "it came once")
+        #expect(violation(others, next, out: [Step(0, .barrier, .arrive, from: 3)]) != nil, "it came once")
     }
 
     @Test("The history check detects a barrier that opens early or whose generations fall")
     func earlyBarrierOpeningIsDetected() {
-        #expect(flaw(arrivals([5, 5, 5], [1...9, 2...4, 5...7])) != nil)
+        #expect(violation(arrivals([5, 5, 5], [1...9, 2...4, 5...7])) != nil)
         let (first, second): ([ClosedRange<UInt64>], [ClosedRange<UInt64>]) = (
             [1...9, 1...9, 1...9], [20...29, 20...29, 20...29]
         )
-        #expect(flaw(arrivals([5, 5, 5], first), arrivals([6, 6, 6], second)) == nil)
-        #expect(flaw(arrivals([6, 6, 6], first), arrivals([5, 5, 5], second)) != nil, "generations grow")
+        #expect(violation(arrivals([5, 5, 5], first), arrivals([6, 6, 6], second)) == nil)
+        #expect(violation(arrivals([6, 6, 6], first), arrivals([5, 5, 5], second)) != nil, "generations grow")
     }
 
     /// Comes, enters, is done and leaves.
@@ -157,12 +157,12 @@ struct FleetHistoryTests {
         let first = visit(1, 4, 6, 8)
         let second = visit(2, 5, 6, 9)
         let third = visit(3, 6, 7, 10)
-        #expect(flaw(first, second, third) == nil)
-        #expect(flaw(first, second) != nil, "only two had come")
-        #expect(flaw(first, second, visit(5, 6, 7, 10)) != nil, "the third came later")
-        #expect(flaw(first, second, visit(3, 6, 9, 10)) != nil, "the third was not done")
-        #expect(flaw(first, second, third, third) != nil, "four are inside")
-        #expect(flaw(first, second, out: [Step(0, .doubleBarrier, .arrive, from: 3)]) == nil)
+        #expect(violation(first, second, third) == nil)
+        #expect(violation(first, second) != nil, "only two had come")
+        #expect(violation(first, second, visit(5, 6, 7, 10)) != nil, "the third came later")
+        #expect(violation(first, second, visit(3, 6, 9, 10)) != nil, "the third was not done")
+        #expect(violation(first, second, third, third) != nil, "four are inside")
+        #expect(violation(first, second, out: [Step(0, .doubleBarrier, .arrive, from: 3)]) == nil)
     }
 
     @Test("The history check detects a latch that opens early")
@@ -170,11 +170,12 @@ struct FleetHistoryTests {
         let steps = UInt64(FleetCall.steps)
         let counts = (0..<steps).map { Step(0, .latch, .countDown, gives: steps - $0 - 1, at: 2 * $0 + 1...2 * $0 + 2) }
         let end = 2 * steps
-        #expect(flaw(counts, [Step(0, .latch, .wait, at: 1...end)]) == nil)
-        #expect(flaw(counts, [Step(0, .latch, .wait, at: 1...end - 2)]) != nil)
-        #expect(flaw(counts + [Step(0, .latch, .countDown, gives: 1, at: end + 1...end + 2)]) != nil)
+        #expect(violation(counts, [Step(0, .latch, .wait, at: 1...end)]) == nil)
+        #expect(violation(counts, [Step(0, .latch, .wait, at: 1...end - 2)]) != nil)
+        #expect(violation(counts + [Step(0, .latch, .countDown, gives: 1, at: end + 1...end + 2)]) != nil)
         #expect(
-            flaw(counts.dropLast() + [], [Step(0, .latch, .wait, at: 1...end)], out: [counts[counts.count - 1]]) == nil)
+            violation(counts.dropLast() + [], [Step(0, .latch, .wait, at: 1...end)], out: [counts[counts.count - 1]])
+                == nil)
     }
 
     // MARK: - Values
@@ -183,9 +184,9 @@ struct FleetHistoryTests {
     func anAdditionThatIsLostOrRunsTwiceIsFound() {
         for sum: UInt64 in 1...3 {
             let second = [Step(0, .counter, .add, gives: sum, at: 3...4)]
-            #expect((flaw([Step(0, .counter, .add, gives: 1, at: 1...2)], second) == nil) == (sum == 2))
+            #expect((violation([Step(0, .counter, .add, gives: 1, at: 1...2)], second) == nil) == (sum == 2))
             // An unanswered call may have run, once.
-            #expect((flaw(second, out: [Step(0, .counter, .add, from: 1)]) == nil) == (sum < 3))
+            #expect((violation(second, out: [Step(0, .counter, .add, from: 1)]) == nil) == (sum < 3))
         }
     }
 
@@ -196,14 +197,14 @@ struct FleetHistoryTests {
         func found(_ value: UInt64, _ version: UInt64) -> [Step] {
             [Step(1, part, .get, 7, gives: value, version: version, at: 5...6)]
         }
-        #expect(flaw([put, replacement], found(2, 4)) == nil)
-        #expect(flaw([put, replacement], found(1, 3)) != nil, "an old value")
-        #expect(flaw([put, replacement], found(2, 3)) != nil, "another version")
+        #expect(violation([put, replacement], found(2, 4)) == nil)
+        #expect(violation([put, replacement], found(1, 3)) != nil, "an old value")
+        #expect(violation([put, replacement], found(2, 3)) != nil, "another version")
         let late = Step(2, part, .replace, 7, put: 5, replacing: 3, gives: 6, at: 5...6)
-        #expect(flaw([put, replacement], [late]) != nil, "a replaced value is replaced again")
+        #expect(violation([put, replacement], [late]) != nil, "a replaced value is replaced again")
         let refused = Step(2, part, .replace, 7, put: 5, replacing: 3, gives: 0, at: 5...6)
-        #expect(flaw([put, replacement], [refused], found(2, 4)) == nil)
-        #expect(flaw([put], [refused]) != nil, "refused for nothing")
+        #expect(violation([put, replacement], [refused], found(2, 4)) == nil)
+        #expect(violation([put], [refused]) != nil, "refused for nothing")
     }
 
     // MARK: - Items
@@ -220,25 +221,27 @@ struct FleetHistoryTests {
 
     @Test("The history check detects a lost, invented or duplicated queue item")
     func anItemThatIsLostOrDoneTwiceIsFound() {
-        #expect(flaw([offer, take(1, 3...4), finish(1, 5...6)]) == nil)
-        #expect(flaw([offer]) != nil, "it is lost")
-        #expect(flaw([offer, take(1, 3...4)]) != nil, "the item is never done")
-        #expect(flaw([take(1, 3...4), finish(1, 5...6)]) != nil, "the item was never added")
+        #expect(violation([offer, take(1, 3...4), finish(1, 5...6)]) == nil)
+        #expect(violation([offer]) != nil, "it is lost")
+        #expect(violation([offer, take(1, 3...4)]) != nil, "the item is never done")
+        #expect(violation([take(1, 3...4), finish(1, 5...6)]) != nil, "the item was never added")
         #expect(
-            flaw([offer, take(1, 3...4), finish(1, 7...8)], [take(2, 5...6), finish(2, 7...8)]) != nil, "two have it")
+            violation([offer, take(1, 3...4), finish(1, 7...8)], [take(2, 5...6), finish(2, 7...8)]) != nil,
+            "two have it")
         #expect(
-            flaw([offer, take(1, 3...4), finish(1, 5...6)], [take(2, 7...8), finish(2, 9...10)]) != nil, "done twice")
+            violation([offer, take(1, 3...4), finish(1, 5...6)], [take(2, 7...8), finish(2, 9...10)]) != nil,
+            "done twice")
     }
 
     @Test("A queue item may be taken again only if its first consumer may have lost it")
     func anItemThatComesBackIsGivenToAnother() {
         let other = [take(2, 9...10), finish(2, 11...12)]
-        #expect(flaw([offer] + other, out: [take(1, 3...4)]) == nil)
-        #expect(flaw([offer] + other, [take(1, 3...4)]) != nil, "it was not given back")
-        #expect(flaw([offer] + other, [take(1, 3...4), Step(1, .queue, .giveBack, 9, at: 5...6)]) == nil)
+        #expect(violation([offer] + other, out: [take(1, 3...4)]) == nil)
+        #expect(violation([offer] + other, [take(1, 3...4)]) != nil, "it was not given back")
+        #expect(violation([offer] + other, [take(1, 3...4), Step(1, .queue, .giveBack, 9, at: 5...6)]) == nil)
         let unknown = Step(1, .queue, .finish, 9, from: 5)
-        #expect(flaw([offer] + other, [take(1, 3...4), unknown]) == nil)
-        #expect(flaw([offer], [take(1, 3...4), unknown]) == nil)
+        #expect(violation([offer] + other, [take(1, 3...4), unknown]) == nil)
+        #expect(violation([offer], [take(1, 3...4), unknown]) == nil)
     }
 
     // MARK: - News
@@ -254,24 +257,25 @@ struct FleetHistoryTests {
 
     @Test("The history check detects missed, reordered, repeated and invented topic messages")
     func newsThatAreMissedOrInAnotherOrderAreFound() {
-        #expect(flaw(messages, hears(1, 2, 3), hears(3, from: 5), out: hears(1, 2)) == nil)
-        #expect(flaw(messages, hears(1, 3)) != nil, "one is missed")
-        #expect(flaw(messages, hears(2, 3), hears(3)) != nil, "two are missed")
-        #expect(flaw(messages, hears(1, 3, 2)) != nil, "a later message comes first")
-        #expect(flaw(messages, hears(1, 2, 2, 3)) != nil, "twice")
-        #expect(flaw(messages, hears(1, 2, 3, 4)) != nil, "the message was never sent")
+        #expect(violation(messages, hears(1, 2, 3), hears(3, from: 5), out: hears(1, 2)) == nil)
+        #expect(violation(messages, hears(1, 3)) != nil, "one is missed")
+        #expect(violation(messages, hears(2, 3), hears(3)) != nil, "two are missed")
+        #expect(violation(messages, hears(1, 3, 2)) != nil, "a later message comes first")
+        #expect(violation(messages, hears(1, 2, 2, 3)) != nil, "twice")
+        #expect(violation(messages, hears(1, 2, 3, 4)) != nil, "the message was never sent")
         #expect(
-            flaw([messages[0]], [Step(9, .topic, hears: [(1, version: 0)], at: 0...0)]) != nil, "before it was said")
+            violation([messages[0]], [Step(9, .topic, hears: [(1, version: 0)], at: 0...0)]) != nil,
+            "before it was said")
     }
 
     @Test("The history check detects subscribers that disagree on the order")
     func readersThatHearAnotherOrderAreFound() {
         let two = (1...2).map { Step(UInt64($0), .topic, .publish, put: UInt64($0), at: 1...9) }
-        #expect(flaw(two, hears(1, 2), hears(1, 2)) == nil)
-        #expect(flaw(two, hears(1, 2), hears(2, 1)) != nil)
+        #expect(violation(two, hears(1, 2), hears(1, 2)) == nil)
+        #expect(violation(two, hears(1, 2), hears(2, 1)) != nil)
         let three = two + [Step(3, .topic, .publish, put: 3, at: 1...9)]
-        #expect(flaw(three, hears(1, 2), hears(3, 2)) != nil)
-        #expect(flaw(three, hears(2, 1), hears(2, 3)) != nil)
+        #expect(violation(three, hears(1, 2), hears(3, 2)) != nil)
+        #expect(violation(three, hears(2, 1), hears(2, 3)) != nil)
     }
 
     @Test("The history check detects a watcher that misses or invents a change")
@@ -282,9 +286,9 @@ struct FleetHistoryTests {
             Step(0, .map, .put, 7, put: 6, gives: 8, at: 7...8),
         ]
         func watch(_ news: [(UInt64, version: UInt64)]) -> [Step] { [Step(9, .map, hears: news, at: 1...20)] }
-        #expect(flaw(puts, watch([(1, 3), (2, 4), (6, 8)])) == nil)
-        #expect(flaw(puts, watch([(1, 3), (6, 8)])) != nil, "one is missed")
-        #expect(flaw(puts, watch([(1, 3), (2, 2), (6, 8)])) != nil, "a version that does not grow")
-        #expect(flaw(puts, watch([(1, 3), (2, 4), (5, 6), (6, 8)])) != nil, "that was not put")
+        #expect(violation(puts, watch([(1, 3), (2, 4), (6, 8)])) == nil)
+        #expect(violation(puts, watch([(1, 3), (6, 8)])) != nil, "one is missed")
+        #expect(violation(puts, watch([(1, 3), (2, 2), (6, 8)])) != nil, "a version that does not grow")
+        #expect(violation(puts, watch([(1, 3), (2, 4), (5, 6), (6, 8)])) != nil, "that was not put")
     }
 }

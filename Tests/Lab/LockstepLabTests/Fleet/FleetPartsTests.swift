@@ -123,17 +123,17 @@ struct FleetEffectsTests {
         effects.note(update, version: 7)
         effects.note(update, version: 7)
         #expect(effects.missing(of: [(2, FleetEffects.updatesPerEffect + 1)]).isEmpty)
-        #expect(effects.flaw == nil)
+        #expect(effects.violation == nil)
     }
 
-    @Test("Two different effects with the same version are a flaw")
+    @Test("Two different effects with the same version are a violation")
     func twoOfOneVersionAreWrong() {
         var one = FleetEffects()
         var other = FleetEffects()
         one.note(update, version: 7)
         other.note(FleetUpdate(caller: 4, sequence: update.sequence), version: 7)
         one.add(other)
-        #expect(one.flaw != nil)
+        #expect(one.violation != nil)
     }
 }
 

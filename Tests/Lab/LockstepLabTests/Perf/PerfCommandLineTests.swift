@@ -111,13 +111,13 @@ struct PerfCommandLineTests {
         let host =
             ["--cluster", "c", "--name", "a"] + (arguments.contains("--seed") ? [] : ["--seed", "127.0.0.1:7400"])
         let (status, lines) = try await CommandRun.start(["perf", "multicast"] + host + arguments)
-            .finish(within: patience)
+            .finish(within: processTimeout)
         #expect(status != .code(0))
         #expect(lines.joined(separator: "\n").contains(sentence), "\(lines)")
     }
 
     private func expectRefusal(_ arguments: [String], _ sentence: String) async throws {
-        let (status, lines) = try await CommandRun.start(arguments).finish(within: patience)
+        let (status, lines) = try await CommandRun.start(arguments).finish(within: processTimeout)
         #expect(status == .code(64))
         #expect(lines.joined(separator: "\n").contains(sentence), "\(lines)")
     }

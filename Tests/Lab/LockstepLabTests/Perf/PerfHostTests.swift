@@ -41,7 +41,7 @@ struct PerfHostTests {
             ["--size", number == 0 ? "8" : "16"]
         }
         for (number, member) in members.enumerated() {
-            let (status, lines) = try await member.finish(within: patience)
+            let (status, lines) = try await member.finish(within: processTimeout)
             let other = "fabric --size \(number == 0 ? 16 : 8) --bulk-size 65536 --seconds 0.3 --pollers 1"
             let sentence = "measures with \"\(other)\""
             #expect(status == .code(1) && lines.joined().contains(sentence), "\(lines)")
@@ -56,7 +56,7 @@ struct PerfHostTests {
         try await waitForGroup("perf", of: names[count - 1])
         members[count - 1].kill()
         for member in members.dropLast() {
-            let (status, lines) = try await member.finish(within: patience)
+            let (status, lines) = try await member.finish(within: processTimeout)
             #expect(status == .code(1), "\(lines)")
             let isSaid = lines.contains { line in
                 [
@@ -83,7 +83,7 @@ struct PerfHostTests {
         @Test("A member without credentials says where it looked for them")
         func missingCredentialsErrorHasThePath() async throws {
             let member = try start(["fabric"], count: 1)[0]
-            let (status, lines) = try await member.finish(within: patience)
+            let (status, lines) = try await member.finish(within: processTimeout)
             #expect(status != .code(0) && lines.joined().contains("/etc/lockstep/\(cluster)/a"), "\(lines)")
         }
     #endif
@@ -118,7 +118,7 @@ struct PerfHostTests {
     private func finish(_ members: [ChildProcess]) async throws -> [[String]] {
         var lines: [[String]] = []
         for member in members {
-            let (status, text) = try await member.finish(within: patience)
+            let (status, text) = try await member.finish(within: processTimeout)
             #expect(status == .code(0), "\(text)")
             lines.append(text)
         }

@@ -155,7 +155,7 @@ struct PerfProcessTests {
         let perf = try CommandRun.start(["perf", "multicast", "--members", "3", "--seconds", "1000", "--json"])
         let members = try await members(of: perf, count: 3)
         #expect(kill(members[1], SIGKILL) == 0)
-        let (status, lines) = try await perf.finish(within: patience)
+        let (status, lines) = try await perf.finish(within: processTimeout)
         #expect(status == .code(1))
         let sentence = "(process \(members[1])) was ended by signal 9 (Killed)."
         #expect(lines.first?.hasPrefix("Error: The member m") == true, "\(lines)")
@@ -168,7 +168,7 @@ struct PerfProcessTests {
         let perf = try CommandRun.start(["perf", "idle", "--members", "2", "--seconds", "1000"])
         let members = try await members(of: perf, count: 2)
         perf.signal(SIGINT)
-        let (status, lines) = try await perf.finish(within: patience)
+        let (status, lines) = try await perf.finish(within: processTimeout)
         #expect(status == .signal(SIGINT), "as shells write it, 128 and the signal")
         #expect(lines.isEmpty, "\(lines)")
         expectGone(members)
@@ -178,7 +178,7 @@ struct PerfProcessTests {
 
     /// The only line that a measurement prints.
     private func measure(_ arguments: [String]) async throws -> String {
-        let (status, lines) = try await CommandRun.start(["perf"] + arguments).finish(within: patience)
+        let (status, lines) = try await CommandRun.start(["perf"] + arguments).finish(within: processTimeout)
         #expect(status == .code(0), "\(lines)")
         try #require(lines.count == 1, "\(lines)")
         return lines[0]

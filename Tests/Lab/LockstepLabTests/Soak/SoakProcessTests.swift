@@ -38,7 +38,7 @@ struct SoakProcessTests {
             (["--minutes", "nan"], "--minutes must be more than 0 and at most 10080, not nan."),
         ])
     func soakRejectsOptionOutOfRange(arguments: [String], sentence: String) async throws {
-        let (status, lines) = try await CommandRun.start(["soak"] + arguments).finish(within: patience)
+        let (status, lines) = try await CommandRun.start(["soak"] + arguments).finish(within: processTimeout)
         #expect(status == .code(64))
         #expect(lines.joined(separator: "\n").contains(sentence), "\(lines)")
     }

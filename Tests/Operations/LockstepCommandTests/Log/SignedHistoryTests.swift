@@ -60,7 +60,7 @@ struct SignedHistoryTests {
         try await logs.expect("verify @a --keys @k.pub", says: "2 to 4 are intact, and signed up to version 4")
         try await logs.run("a", "b", signing: signing) { notes in
             try await notes[1].add("five")
-            let deadline = ContinuousClock.now + patience
+            let deadline = ContinuousClock.now + processTimeout
             while try await !logs.expect("verify @b --keys @k.pub").joined().contains("signed up to version 5") {
                 try #require(ContinuousClock.now < deadline)
                 try await Task.sleep(for: .milliseconds(200))

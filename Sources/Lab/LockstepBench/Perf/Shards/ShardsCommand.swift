@@ -40,7 +40,8 @@ struct ShardsCommand: ParsableCommand {
             if count == nil { report.add("\(name), processor ns a call", rate.processor) }
             return rate
         }
-        let (typed, batched) = (try rate(.typed, as: "typed, pipelined"), try rate(.batched, as: "typed, in batches"))
+        let typed = try rate(.typed, as: "typed, pipelined")
+        let batched = try rate(.batched, as: "typed, in batches")
         let unsharded = try rate(.unsharded, as: "one group")
         let keyed = try rate(.keyed, as: "by key")
         let transfers = try rate(.transfers, as: "transfers")

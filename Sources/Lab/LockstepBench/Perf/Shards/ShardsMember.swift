@@ -18,8 +18,9 @@ struct ShardsMember: AsyncParsableCommand {
         commandName: name, abstract: "Be a member of a measurement. Started by 'lockstep-lab perf shards'.",
         shouldDisplay: false)
 
-    /// The number of accounts, and of calls that a member has in flight.
-    private static let (accountCount, window) = (100_000, 8192)
+    private static let accountCount = 100_000
+    /// The number of calls that a member has in flight.
+    private static let window = 8192
 
     @OptionGroup var member: MemberOptions
     @Option var folder: String

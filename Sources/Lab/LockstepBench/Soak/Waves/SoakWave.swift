@@ -24,9 +24,12 @@ struct SoakWave: Equatable {
     private static let eventsMax = 4
     /// The range of the events' start times, in milliseconds: so short that many fall into a view change.
     private static let spread = 0...40
-    /// The lengths of a stop, in milliseconds: below the failure timeout, above it, and long enough for the member to
-    /// be replaced.
-    private static let (shortStop, longStop, longestStop) = (5...60, 150...500, 500...5000)
+    /// The milliseconds of a stop below the failure timeout.
+    private static let shortStop = 5...60
+    /// The milliseconds of a stop above the failure timeout.
+    private static let longStop = 150...500
+    /// The milliseconds of a stop that is long enough for the member to be replaced.
+    private static let longestStop = 500...5000
 
     /// Draws a wave for a fleet of `members` working members, whose size should stay near `wanted`.
     ///

@@ -1,5 +1,5 @@
 /// A defect that can be injected into a simulation of coordination, to see that its checkers notice.
-package enum CoordinationFlaw: String, CaseIterable, Sendable {
+package enum CoordinationBug: String, CaseIterable, Sendable {
     /// A lock has room for two.
     case twoHolders = "two-holders"
     /// Several holds get the same token.
@@ -21,6 +21,6 @@ package enum CoordinationFlaw: String, CaseIterable, Sendable {
     /// A member without a majority does not tell its clients.
     case silentMinority = "silent-minority"
 
-    /// The command-line names of the flaws.
+    /// The command-line names of the bugs.
     package static var names: [String] { allCases.map(\.rawValue) }
 }
