@@ -27,11 +27,13 @@ extension Agreement {
     /// A large machine has its checkpoints less often, so that their cost for each request stays the same.
     private func isCheckpointDue(_ context: PartyContext) -> Bool {
         guard lastExecuted.isMultiple(of: context.parameters.checkpointInterval) else { return false }
-        // The spacing is rounded up to a power of two. So the parties keep choosing the same batches, even if the sizes
-        // of their states have differed.
+        // The spacing is the least power of two above `leastSpacing`: 1024 for 1000. So the parties keep choosing the
+        // same batches, even if the sizes of their states have differed.
         let leastSpacing = latestCheckpoint.state.count / Self.stateBytesPerBatchByte
         let spacing = 1 << (Int.bitWidth - leastSpacing.leadingZeroBitCount)
-        return context.executor.weight / spacing > latestCheckpoint.weight / spacing
+        // A weight is the approximate bytes of all batches so far.
+        let hasPassedMultipleOfSpacing = context.executor.weight / spacing > latestCheckpoint.weight / spacing
+        return hasPassedMultipleOfSpacing
     }
 
     /// Settles the latest checkpoint once an honest party has confirmed or contradicted it, and shortens the log.

@@ -13,7 +13,12 @@ extension Agreement {
     /// Proposes the next batch, if this party leads the view and no batch is in flight.
     mutating func sendProposal(_ context: PartyContext) -> Bool {
         guard context.leads(view), isViewActive, proposals[nextSequence] == nil else { return false }
-        let batch = if case .reproposal = nextBatchRule { batchToRepropose } else { oldestRequests }
+        // An earlier view may have decided a batch for this sequence number. The leader must then propose that batch.
+        let batch =
+            switch nextBatchRule {
+            case .reproposal: batchToRepropose
+            case .anyBatch, .awaitingNewView, .alreadyDecided: oldestRequests
+            }
         guard !batch.isEmpty else { return false }
         let digest = batch.digest
         guard viewAllowsBatch(digest, context) else { return false }
@@ -30,7 +35,9 @@ extension Agreement {
         let statement = proposal.signed.statement
         guard statement.view == view, isInWindow(statement.sequence, context) else { return }
         let isFirst = proposals[statement.sequence] == nil
-        guard isFirst || context.injectedBug == .onePrepare else { return }
+        // An injected bug is named after the rule that the simulator takes out.
+        let ignoresOnePrepareRule = context.injectedBug == .onePrepare
+        guard isFirst || ignoresOnePrepareRule else { return }
         proposals[statement.sequence] = proposal
     }
 
@@ -66,8 +73,9 @@ extension Agreement {
 
     /// Sends a commit, once a quorum has sent the same prepare as this party. The paper calls the batch *prepared* then.
     mutating func sendCommit(_ context: PartyContext) -> Bool {
+        let hasSentCommit = ownVote(.commit, context) != nil
+        guard !hasSentCommit else { return false }
         guard let prepare = ownVote(.prepare, context)?.statement,
-            ownVote(.commit, context) == nil,
             let proposal = proposals[nextSequence],
             let prepares = votes.certificate(for: prepare, context.parameters)
         else { return false }
@@ -90,7 +98,10 @@ extension Agreement {
         return false
     }
 
-    /// Returns the quorums of commits for the next sequence number. A quorum from an earlier view is as good as any.
+    /// Returns the quorums of commits for the next sequence number.
+    ///
+    /// The commits of one quorum are all from the same view. That view may be earlier than the current view, because a
+    /// decision is final.
     private func commitCertificates(_ context: PartyContext) -> [Certificate] {
         // A faulty party may have withheld its commit, and shown the whole quorum only in its view-change message.
         let proofs = newView?.changes.compactMap(\.proof) ?? []

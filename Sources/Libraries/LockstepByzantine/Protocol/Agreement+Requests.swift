@@ -51,6 +51,7 @@ extension Agreement {
         let executor = context.executor
         pendingRequests.removeAll { executor.hasExecuted($0.number, of: $0.client) }
 
+        // A view counts as making progress only if it executes requests for which the timer has run.
         guard !timedRequests.isEmpty else { return }
         timedRequests = timedRequests.filter { client, number in !executor.hasExecuted(number, of: client) }
         if timedRequests.isEmpty, isViewActive {
@@ -73,13 +74,16 @@ extension Agreement {
     /// Sends the leader the pending requests that it should have proposed by now. Their clients may not have reached it.
     func forwardOverdueRequests(_ context: PartyContext) {
         var overdue = timedRequests
-        for request in proposals[nextSequence]?.batch ?? [] {
+        // A request is not overdue if the batch in flight has that request, or a later request of the same client.
+        let proposedRequests = proposals[nextSequence]?.batch ?? []
+        for request in proposedRequests {
             if let number = overdue[request.client], request.number >= number { overdue[request.client] = nil }
         }
         let requests = pendingRequests.filter { overdue[$0.client] != nil }
         guard let oldest = requests.first else { return }
 
-        // One request is enough to start the timers of the other parties too.
+        // The oldest request goes to all parties, so that their timers run too if the leader ignores it. One request is
+        // enough for that, so the other requests go only to the leader.
         context.broadcast(.request(oldest))
         for request in requests.dropFirst() {
             context.send(.request(request), to: context.parameters.leader(of: view))

@@ -83,7 +83,8 @@ package struct Agreement: Codable, Sendable {
 
     /// The requests that are not executed yet: at most one of each client, the oldest first.
     var pendingRequests: [SignedRequest] = []
-    /// The requests for which the view-change timer runs, as the request number of each client's key.
+    /// The requests for which the view-change timer runs. The dictionary maps a client's public key to the number of
+    /// that client's request.
     var timedRequests: [[UInt8]: UInt64] = [:]
     /// The view-change timer: the ticks since the view has begun, or since the previous timed requests were executed.
     var timerTicks = 0
@@ -136,17 +137,22 @@ package struct Agreement: Codable, Sendable {
     /// - Parameter ticks: True advances the view-change timer by one tick.
     /// - Throws: An error if the machine's state cannot be decoded. Nothing has changed then.
     package mutating func step(_ messages: [Message], ticks: Bool, _ context: PartyContext) throws {
+        // The executor is not durable, so it may be behind this state. Usually it is not, and the call does nothing.
         try restore(context.executor)
         receiveRequests(among: messages, context)
         for message in messages {
             receive(message, context)
         }
         if ticks { advanceTimer(context) }
+        // One action can enable the next: a prepare may complete a quorum, which allows a commit.
         while takeNextAction(context) {}
         stabilizeCheckpoint(context)
     }
 
     /// Takes the first action whose conditions are met. Returns false if the party must wait for further messages.
+    ///
+    /// Each action returns true if it has acted, which skips the later actions. The first three actions belong to the
+    /// view change, which begins with the parties' **wishes** for another view. The last four are the normal case.
     private mutating func takeNextAction(_ context: PartyContext) -> Bool {
         joinWish(context)
             || startViewChange(context)
@@ -200,9 +206,11 @@ package struct Agreement: Codable, Sendable {
 
     /// Adds a statement to ``votes``. If its signer has contradicted itself, all parties get the evidence.
     mutating func record(_ signed: Signed, _ context: PartyContext) {
-        let contradicted = votes.add(signed, in: view, near: lastExecuted, within: context.parameters.window)
-        guard let contradicted, evidence[signed.party] == nil else { return }
-        let proof = Evidence(contradicted, signed)
+        let window = context.parameters.window
+        let contradictedStatement = votes.add(signed, in: view, near: lastExecuted, within: window)
+        let isKnownLiar = evidence[signed.party] != nil
+        guard let contradictedStatement, !isKnownLiar else { return }
+        let proof = Evidence(contradictedStatement, signed)
         evidence[signed.party] = proof
         context.broadcast(.evidence(proof))
     }

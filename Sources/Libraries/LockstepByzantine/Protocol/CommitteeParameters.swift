@@ -41,6 +41,8 @@ package struct CommitteeParameters: Sendable {
     var parties: Range<Int> { keys.indices }
 
     /// The least size at which any two sets of parties share an honest party: 2f + 1 of 3f + 1 parties.
+    ///
+    /// Two sets of q among n parties share at least 2q - n parties. That must be more than f, so q > (n + f) / 2.
     var quorum: Int { (keys.count + tolerance) / 2 + 1 }
 
     /// The least size at which a set of parties includes an honest party: f + 1.

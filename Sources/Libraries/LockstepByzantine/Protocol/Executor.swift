@@ -32,7 +32,11 @@ package final class Executor {
     }
 
     /// Returns the hash that the parties sign for a checkpoint.
-    package static func digest(ofState state: [UInt8]) -> Digest { Cryptography.hash([8], state) }
+    package static func digest(ofState state: [UInt8]) -> Digest {
+        // Each kind of hashed data has its own first byte, so that a state's hash cannot pass for a batch's hash.
+        let checkpointTag: UInt8 = 8
+        return Cryptography.hash([checkpointTag], state)
+    }
 
     /// Returns the encoded state, which is equal on all parties.
     package func encoded() throws -> [UInt8] {
@@ -63,11 +67,15 @@ package final class Executor {
     /// Applies the next batch to the machine, and returns the replies. A request that was executed before is skipped.
     @discardableResult
     func execute(_ batch: Batch) -> [Reply] {
+        // `sequence` is nil only before the first `load`, and `Agreement.restore` loads a state before any batch runs.
         sequence? += 1
         weight += batch.weight
+        // Only the simulator takes out the rule that a request runs once.
+        let skipsRepeats = injectedBug != .runOnce
         var replies: [Reply] = []
         for request in batch {
-            if hasExecuted(request.number, of: request.client), injectedBug != .runOnce { continue }
+            let isRepeat = hasExecuted(request.number, of: request.client)
+            if isRepeat, skipsRepeats { continue }
             let reply = Reply(client: request.client, request: request.digest, body: machine.execute(request))
             receipts[request.client] = Receipt(number: request.number, request: reply.request, reply: reply.body)
             replies.append(reply)

@@ -2,7 +2,7 @@
 package struct Tally {
     package let request: SignedRequest
     package let digest: Digest
-    /// The first reply of each party.
+    /// The first reply of each party. A nil reply counts too: the request or the reply had no valid encoding.
     private(set) var replies: [Int: [UInt8]?] = [:]
 
     package init(_ request: SignedRequest) {
@@ -12,8 +12,10 @@ package struct Tally {
 
     /// Records a valid answer. Returns true if f + 1 parties have now signed its reply.
     package mutating func add(_ answer: Answer, _ parameters: CommitteeParameters) -> Bool {
-        guard answer.request == digest, replies[answer.signed.party] == nil else { return false }
-        replies[answer.signed.party] = .some(answer.reply)
+        let party = answer.signed.party
+        let hasAnswered = replies.keys.contains(party)
+        guard answer.request == digest, !hasAnswered else { return false }
+        replies.updateValue(answer.reply, forKey: party)
         return replies.values.count { $0 == answer.reply } >= parameters.threshold(of: .result)
     }
 }

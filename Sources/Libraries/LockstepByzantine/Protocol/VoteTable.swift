@@ -57,10 +57,13 @@ struct VoteTable: Codable, Sendable {
         let statement = signed.statement
         let row = Self.row(of: statement.kind, at: statement.sequence)
         if row != Self.unnumberedRow {
-            let isNear = row + window > lastExecuted && row <= lastExecuted + window
+            // The window reaches to both sides. `lastExecuted - window` would underflow in the first batches.
+            let isTooOld = row + window <= lastExecuted
+            let isTooFarAhead = row > lastExecuted + window
+            guard !isTooOld, !isTooFarAhead else { return nil }
             // A vote of a later view would take the slot in which a lie of the current view shows. Its sender
             // retransmits the vote when this party has reached that view.
-            guard isNear, statement.view <= view else { return nil }
+            guard statement.view <= view else { return nil }
         }
         if let former = self[statement.kind, of: signed.party, at: row] {
             if former.statement.contradicts(statement) { return former }

@@ -14,9 +14,11 @@ final class MemberFinder {
             while !Task.isCancelled {
                 do {
                     let client = try await Client.connect(configuration, logger: logger)
-                    return connection.outcome.withLock { $0 = .success(client) }
+                    connection.outcome.withLock { $0 = .success(client) }
+                    return
                 } catch let error as LockstepError where error.code != .joinTimedOut {
-                    return connection.outcome.withLock { $0 = .failure(error) }
+                    connection.outcome.withLock { $0 = .failure(error) }
+                    return
                 } catch {
                     // The mirror waits for its cluster for any time, and a cancellation ends the loop.
                 }

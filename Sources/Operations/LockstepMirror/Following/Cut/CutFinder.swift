@@ -24,8 +24,10 @@ struct CutFinder {
     typealias Entry = (index: UInt64, time: Int64)
 
     private struct Log {
-        /// The last entry at each time, in order. The first element is the oldest entry that is remembered, and further
-        /// entries may have the same time as that entry.
+        /// The remembered entries, in order; never empty. Of several entries with the same time, only the last is kept.
+        ///
+        /// The first element is an exception: it marks where the remembered part of the log begins, so it stays even if
+        /// the second element has the same time.
         var entries: Deque<Entry>
         var cut: UInt64
         /// The least index at which the log can be cut; nil while the mirror has no snapshot of the group.
@@ -41,25 +43,25 @@ struct CutFinder {
 
         /// Returns the time of the first entry after an index; nil if that entry has not arrived.
         func timeOfEntry(after index: UInt64) -> Int64? {
-            let position = count { $0.index <= index }
+            let position = countLeadingEntries { $0.index <= index }
             return position < entries.count ? entries[position].time : nil
         }
 
         /// Returns the index of the last entry before a time; nil if no such entry is remembered.
         func lastIndex(before time: Int64) -> UInt64? {
-            let earlierCount = count { $0.time < time }
+            let earlierCount = countLeadingEntries { $0.time < time }
             return earlierCount > 0 ? entries[earlierCount - 1].index : nil
         }
 
         /// Moves the cut, and forgets the entries before the last entry that the cut covers.
         mutating func moveCut(to index: UInt64) {
-            let coveredCount = count { $0.index <= index }
+            let coveredCount = countLeadingEntries { $0.index <= index }
             entries.removeFirst(max(0, coveredCount - 1))
             cut = index
         }
 
         /// Returns the number of leading ``entries`` that meet a condition, by a binary search.
-        private func count(while isBefore: (Entry) -> Bool) -> Int {
+        private func countLeadingEntries(while isBefore: (Entry) -> Bool) -> Int {
             var low = 0
             var high = entries.count
             while low < high {
@@ -145,8 +147,10 @@ struct CutFinder {
         // The log is taken out of the dictionary, so that changing it makes no copy.
         guard var log = logs.removeValue(forKey: group) else { return }
         for entry in entries {
-            let repeatsTime = log.entries.count > 1 && log.entries.last?.time == entry.time
-            if repeatsTime { log.entries.removeLast() }
+            // The first element is never replaced, because `oldestIndex` must not move forward here.
+            let canReplaceLast = log.entries.count > 1
+            let repeatsTime = log.entries.last?.time == entry.time
+            if canReplaceLast, repeatsTime { log.entries.removeLast() }
             log.entries.append(entry)
         }
         log.entries.removeFirst(max(0, log.entries.count - timesMax))
@@ -209,7 +213,9 @@ struct CutFinder {
             guard let log = logs[group], let base = probe.base[group] else { continue }
             var index = log.cut
             if let lastEarlier = log.lastIndex(before: time) {
-                index = max(log.cut, min(base, lastEarlier))
+                // The cut takes only entries of the base, and never moves back.
+                let lastSafeIndex = min(base, lastEarlier)
+                index = max(log.cut, lastSafeIndex)
             } else if log.cut < log.oldestIndex {
                 // The new cut lies among entries whose times are forgotten.
                 return .useless

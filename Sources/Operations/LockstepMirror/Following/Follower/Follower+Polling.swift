@@ -32,13 +32,14 @@ extension Follower {
 
         // Each end was read after the poll that its source has last answered. So all ends were read after the earliest
         // of those polls, and that poll's base is safe.
+        // The search begins with the reporter, so that a cluster without active groups gets a probe too.
         var slowest = reporter
         for source in sources where source.lastAnsweredRound < slowest.lastAnsweredRound {
             slowest = source
         }
-        guard let report = slowest.lastReport, report.round > lastProbedRound, let poll = polls[report.round] else {
-            return
-        }
+        guard let report = slowest.lastReport else { return }
+        let isUnusedPoll = report.round > lastProbedRound
+        guard isUnusedPoll, let poll = polls[report.round] else { return }
         lastProbedRound = poll.round
 
         // A shortcut saves a round trip if the reporter is the only source. A member sends only committed entries, and it
@@ -47,10 +48,12 @@ extension Follower {
         let base = isSoleSource ? logs.cutFinder.received : poll.base
         logs.cutFinder.add(CutFinder.Probe(base: base, ends: ends))
 
+        // The clocks of the two regions may differ, so the mirror estimates by its own clock when the ends were read.
+        let endsReadAt = poll.sentAt + slowest.shortestRoundTrip / 2
         let reading = LagMeter.Reading(
             ends: ends,
             round: poll.round,
-            time: poll.sentAt + slowest.shortestRoundTrip / 2,
+            time: endsReadAt,
             primaryTime: report.time,
             bytesReceived: logs.bytesReceived,
             view: report.view,

@@ -43,10 +43,10 @@ extension Follower {
         }
         sendQueuedMessages()
 
-        var awaitsAnswer: Bool { ending.contains { $0.supersedeAnswer == nil } }
+        func awaitsAnswer() -> Bool { ending.contains { $0.supersedeAnswer == nil } }
         repeat {
             try turn(clock: clock)
-        } while awaitsAnswer && clock() < deadline
+        } while awaitsAnswer() && clock() < deadline
         return ending.allSatisfy { $0.supersedeAnswer == .ended }
     }
 }

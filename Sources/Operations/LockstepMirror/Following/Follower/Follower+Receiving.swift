@@ -15,7 +15,9 @@ extension Follower {
         case .report(let report):
             try receive(report, from: member, at: time)
         case .paused(let isPaused):
-            member.service = isPaused ? .paused(sinceRound: polls.lastRound + 1) : .serving
+            // The member may have answered earlier polls before it paused. Only the next poll surely finds it paused.
+            let nextRound = polls.lastRound + 1
+            member.service = isPaused ? .paused(sinceRound: nextRound) : .serving
         case .superseded(let isInSameView):
             member.supersedeAnswer = isInSameView ? .ended : .viewHasChanged
         case .askLease:
@@ -61,8 +63,10 @@ extension Follower {
         member.handshake = .accepted(isBound: isBound)
         lastConnectionError = nil
         directory.record.policies[member.name] = policy
-        // A member that is not bound to this mirror may be of another cluster, whose count only an empty mirror may take.
-        if isBound || logs.groups.isEmpty {
+        // A member that is not bound to this mirror may belong to another cluster of the same name, with another
+        // number of promotions. An empty mirror fits any cluster.
+        let trustsPromotionCount = isBound || logs.groups.isEmpty
+        if trustsPromotionCount {
             directory.record.promotions = max(directory.record.promotions, promotions)
         }
         scheduleTickNow()
@@ -107,6 +111,7 @@ extension Follower {
             try logs.remove(history.group)
             // The next cut must rest on a poll that is sent after the deletion.
             lastProbedRound = polls.lastRound
+            // The member has named a history that the mirror had, so the member belongs to the mirrored cluster.
             hasRecognizedCluster = true
         }
     }
@@ -120,7 +125,12 @@ extension Follower {
         }
     }
 
-    /// Notes whether a member holds one of the mirror's groups. Throws if it holds groups, but knows none of the mirror's.
+    /// Sets ``hasRecognizedCluster`` if a member holds the log of a mirrored group. ``checkOrigins(in:)`` has compared
+    /// the origins already.
+    ///
+    /// A member that holds no log, or that lists a mirrored group without holding its log, proves nothing either way.
+    ///
+    /// - Throws: An error if the member holds some logs, and its reports list none of the mirrored groups.
     private func recognizeCluster(of member: MemberConnection) throws {
         guard !hasRecognizedCluster, let firstMirroredGroup = logs.groups.min() else { return }
         let heldGroups = member.groups.keys.filter(member.holds)

@@ -5,6 +5,8 @@ extension Follower {
     /// Returns the distance of the cut from the primary cluster.
     func lag(at time: Int64) -> Lag {
         let unsentBytes = members.values.compactMap(\.lastReport?.backlogBytes).reduce(0, +)
+        // The lag has two parts: the bytes that the members have not sent, and the bytes that have arrived since
+        // the last reading that the cut covers.
         var lag = Lag(bytes: unsentBytes + logs.bytesReceived)
         if let reading = lagMeter.covered {
             lag.nanoseconds = time - reading.time
@@ -19,7 +21,10 @@ extension Follower {
 
     /// The reason why the cut does not move, as a sentence; nil if the mirror only waits for entries.
     var obstacle: String? {
-        if let sentence = connectionObstacle { return lastConnectionError ?? sentence }
+        if let generalReason = connectionObstacle {
+            // The error of a connection, such as a wrong key, tells the operator more than the general reason.
+            return lastConnectionError ?? generalReason
+        }
         guard members.values.contains(where: \.isCurrent) else {
             return "No member that can be reached has a majority."
         }

@@ -23,7 +23,9 @@ extension Follower {
     /// Begins a stream for each active group that has no source, or whose source has not held the log for too long.
     func chooseSources(at time: Int64) {
         hasNewReport = false
-        let groups = activeGroups.filter { needsNewSource($0, at: time) }
+        let active = activeGroups
+        restartSourceTimeouts(of: active, at: time)
+        let groups = active.filter { needsNewSource($0, at: time) }
         guard !groups.isEmpty else { return }
 
         let candidates = membersInOrderOfPreference()
@@ -36,10 +38,16 @@ extension Follower {
         }
     }
 
-    /// Returns true if a group needs another source. A source that holds the log has its timeout restarted.
+    /// Restarts the timeout of each group whose source still holds the group's log.
+    private func restartSourceTimeouts(of groups: Set<String>, at time: Int64) {
+        for group in groups where hasWorkingSource(group) {
+            streams[group: group]?.lastHeldAt = time
+        }
+    }
+
+    /// Returns true if a group has no source, or if its source has not held the log for ``sourceTimeout``.
     private func needsNewSource(_ group: String, at time: Int64) -> Bool {
         guard let stream = streams[group: group] else { return true }
-        if stream.source.holds(group) { stream.lastHeldAt = time }
         return time > stream.lastHeldAt + Self.sourceTimeout
     }
 

@@ -58,7 +58,8 @@ final class Follower {
     // MARK: The cut
 
     var polls = PollHistory()
-    /// The number of the last poll whose reports were given to the cut finder, or must not be given to it.
+    /// The number of the last poll that can give no further probe: either the poll has given a probe already, or it was
+    /// sent before the follower learned of a group's deletion.
     var lastProbedRound: UInt64 = 0
     var lagMeter = LagMeter()
 
@@ -171,7 +172,8 @@ final class Follower {
         case .message(let piece, _):
             for case .askLease(let askedAt) in link.receive(piece) {
                 guard mayGrantLease(to: member) else { continue }
-                // The members' fences must be on disk first, because a promotion must know every witness.
+                // A member's policy names the witness that also grants it leases. The policies must be on disk before
+                // the grant, because a forced promotion must revoke the leases of every witness.
                 try directory.flush()
                 link.send([.grant(askedAt)])
             }
@@ -184,7 +186,9 @@ final class Follower {
         guard phase == .following, directory.record.isAttached else { return false }
         // A grant binds the member to this mirror for good. So the member must not belong to another cluster that has
         // the same name. An empty mirror fits any cluster.
-        return member.isBoundToThisMirror || hasRecognizedCluster || logs.groups.isEmpty
+        let isOfMirroredCluster = member.isBoundToThisMirror || hasRecognizedCluster
+        let isMirrorEmpty = logs.groups.isEmpty
+        return isOfMirroredCluster || isMirrorEmpty
     }
 
     // MARK: - Periodic work
@@ -252,7 +256,9 @@ final class Follower {
 
         let damaged = findDamagedGroups(at: time)
         damage = Array(damaged.values)
-        let overgrown = isCutBlocked ? streams.all.map(\.group).filter(logs.hasOutgrownCut) : []
+        // Only history before the cut can be freed. So while the cut is blocked, the followed logs grow without bound.
+        let followedGroups = streams.all.map(\.group)
+        let overgrown = isCutBlocked ? followedGroups.filter(logs.hasOutgrownCut) : []
         for group in Array(damaged.keys) + overgrown {
             logs.invalidate(group)
             if let stream = streams[group: group] { end(stream) }

@@ -78,7 +78,9 @@ final class MemberConnection {
         return firstRound <= round
     }
 
-    /// Returns the origin and the end of a group's log; nil unless the member has every entry that has run anywhere.
+    /// Returns the origin and the end of a group's log; nil if the member does not hold the log.
+    ///
+    /// A member **holds** a log if the member has every entry of the group that has run on any member.
     func heldLog(of group: String) -> (origin: UInt64, end: UInt64)? {
         guard isCurrent, case .held(let origin, let end) = groups[group] else { return nil }
         return (origin, end)
@@ -107,6 +109,7 @@ final class MemberConnection {
     }
 
     func sendQueuedMessages() {
+        // The link may still have parts of earlier messages, for which the channel had no room.
         link.flush()
         link.send(outbox)
         outbox = []

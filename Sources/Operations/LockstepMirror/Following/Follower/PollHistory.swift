@@ -10,7 +10,8 @@ struct PollHistory {
         let base: [String: UInt64]
     }
 
-    /// The most polls that are kept: those of five seconds, at the highest rate. A later report does not move the cut.
+    /// The most polls that are kept: those of five seconds, at the highest rate. A report that answers an
+    /// older poll does not move the cut.
     private static let countMax = 512
 
     /// The number of the latest poll; 0 before the first poll.

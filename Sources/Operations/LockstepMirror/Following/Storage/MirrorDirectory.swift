@@ -10,7 +10,8 @@ import LockstepLog
 final class MirrorDirectory {
     /// The name that stands in the place of a node's name in the manifest.
     static let ownerName = "(mirror)"
-    /// The beginning of a staged log's name in the manifest.
+    /// The beginning of a staged log's name in the manifest. The mirror assumes that no group's name begins with a
+    /// newline.
     private static let stagingPrefix = "\n"
 
     let store: LogStore
@@ -67,7 +68,9 @@ final class MirrorDirectory {
     /// place, and any other staged log is discarded.
     private func settleStagedLogs() {
         for (key, history) in store.manifest.groups where key.hasPrefix(Self.stagingPrefix) {
-            if history.marked == 0 {
+            // The mark of a log is its cut, and 0 means that the log has no cut.
+            let isBeforeFirstCut = history.marked == 0
+            if isBeforeFirstCut {
                 change { $0.groups[key] = nil }
             } else {
                 unstage(String(key.dropFirst(Self.stagingPrefix.count)))
@@ -127,7 +130,7 @@ final class MirrorDirectory {
         change { $0.groups[group] = $0.groups.removeValue(forKey: Self.stagingKey(of: group)) }
     }
 
-    /// Makes the record and all queued work durable.
+    /// Writes ``record`` and the queued changes to the manifest, and then the queued log records, all durably.
     func flush() throws {
         if !queuedChanges.isEmpty || record != savedRecord {
             let bytes = try WireWriter.bytes(of: record)
@@ -141,7 +144,8 @@ final class MirrorDirectory {
         try flushRecords()
     }
 
-    /// Writes the queued records, so that a change can follow them.
+    /// Writes the queued log records. Call this method before ``change(_:)`` if the change must come after those
+    /// records, because one ``flush()`` writes its changes first.
     func flushBeforeChange() throws { if !queuedRecords.isEmpty { try flush() } }
 
     private func flushRecords() throws {

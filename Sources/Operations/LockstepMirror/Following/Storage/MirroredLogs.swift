@@ -108,8 +108,10 @@ final class MirroredLogs {
         if let log = logs[group], !log.isStaged, var history = directory.store.manifest.groups[key] {
             if history.metadata == metadata { return true }
             let formerSkips = history.skips
+            // `history` is a copy, which gets the new metadata only so that `stored` decodes it.
             history.metadata = metadata
-            if !history.snapshots.isEmpty, !formerSkips.agrees(with: history.stored.skipped) {
+            let hasSnapshot = !history.snapshots.isEmpty
+            if hasSnapshot, !formerSkips.agrees(with: history.stored.skipped) {
                 invalidate(group)
                 return false
             }
@@ -193,8 +195,11 @@ final class MirroredLogs {
 
         // A staged log has no cut, so it needs only its last snapshot.
         directory.change { $0.groups[key]?.removeAll(before: snapshot) }
-        // The cut of a group never moves back, because the cuts of other groups rely on it. Index 0 means "no cut".
-        cutFinder.allowCuts(of: group, from: max(snapshot.position.index, cutOfFormerLog(of: group), 1))
+        // The cut of a group never moves back, because the cuts of other groups rely on it.
+        let formerCut = cutOfFormerLog(of: group)
+        // A promotion needs a snapshot at the cut or before it. The cut is at least 1, because index 0 means "no cut".
+        let leastCut = max(snapshot.position.index, formerCut, 1)
+        cutFinder.allowCuts(of: group, from: leastCut)
     }
 
     /// Returns the cut of the log that a staged log will replace; 0 if there is none, or if it is of a deleted group.
