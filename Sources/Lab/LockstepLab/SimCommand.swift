@@ -296,8 +296,8 @@ struct SimCommand: AsyncParsableCommand {
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
             "collectives": collectives, "byzantine": byzantine, "drift": drift, "lasting": lasting,
         ]
-        let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
-        return "lockstep-lab sim --replay \(seed)\(flag)"
+        let given = flags.filter(\.value).keys.sorted().map { " --\($0)" }.joined()
+        return "lockstep-lab sim --replay \(seed)\(given)"
             + (faults.map { " --faults \($0)" } ?? "")
             + (brokenRule.map { " --break \($0)" } ?? "")
     }
