@@ -45,6 +45,7 @@ private struct RandomCaller {
         case 10: try await log.heartbeat(membership)
         case 11...12: try await log.leave(group, member: membership.member)
         case 13...15: _ = try await log.commit([position], as: random.pick([membership, outsider]), stream: nil)
+        case 16: try await log.deleteGroup(group)
         default: try await append(to: partition)
         }
     }
@@ -78,6 +79,25 @@ struct InvariantTests {
                 try #require(violations == [], "step \(step)")
             }
             #expect(refusals < 200)
+        }
+    }
+
+    @Test("A group that is deleted and created again keeps its position while a deleted stream is discarded")
+    func groupCreatedAgain() async throws {
+        try await withCluster(of: 1) { nodes in
+            let log = try await hostStreams(on: nodes)[0].log
+            let outsider = ConsumerGroup.Membership(group: "g", member: "", generation: -1)
+            for name in ["a", "b"] { _ = try await log.create(name, partitionCount: 1, Retention(), isTrial: false) }
+            _ = try await log.commit([Position(PartitionName("a", 0), offset: 0)], as: outsider, stream: nil)
+            // In one batch, so that the timer of the deleted stream fires afterwards.
+            try await log.batch { batch in
+                _ = try batch.delete("a")
+                _ = try batch.deleteGroup("g")
+                _ = try batch.commit([Position(PartitionName("b", 0), offset: 0)], as: outsider, stream: nil)
+            }
+            try await log.discard(1)
+            #expect(try await log.group("g") != nil)
+            #expect(try await log.checkInvariants() == [])
         }
     }
 

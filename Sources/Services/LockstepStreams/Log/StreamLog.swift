@@ -537,7 +537,12 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     package distributed func deleteGroup(_ name: String) throws {
         guard let group = groups[name] else { throw StreamError.noSuchGroup(name) }
         guard group.phase == .empty else { throw StreamError.groupInUse(name) }
-        for (key, _) in positions(of: name) { positions[key] = nil }
+        // The positions in deleted streams go too. Otherwise `discard` would count them against a later group of this name.
+        var next = positions.first?.key.stream
+        while let stream = next {
+            for (key, _) in positions(of: name, in: stream) { positions[key] = nil }
+            next = positions[PositionKey(PartitionID(stream: stream + 1, index: 0), "")...].first?.key.stream
+        }
         groups[name] = nil
     }
 

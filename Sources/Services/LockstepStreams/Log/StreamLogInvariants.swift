@@ -83,19 +83,15 @@ struct StreamLogInvariants {
     /// Each group obeys its own rules, has a timer for its next deadline, and exists exactly as long as it has members or positions.
     private func checkGroups() -> [String] {
         var violations: [String] = []
-        // A group that is deleted and created again does not count its former positions in deleted streams.
-        var inLivingStreams: [String: Int] = [:]
-        var inAllStreams: [String: Int] = [:]
+        var positionCounts: [String: Int] = [:]
         for (key, _) in positions {
-            inAllStreams[key.group, default: 0] += 1
-            guard partitions[PartitionID(stream: key.stream, index: key.partition)] != nil else { continue }
-            inLivingStreams[key.group, default: 0] += 1
+            positionCounts[key.group, default: 0] += 1
             if groups[key.group] == nil { violations.append("The group \"\(key.group)\" is gone, but has a position.") }
         }
         for (name, group) in groups {
             var found = group.checkInvariants()
-            if !(inLivingStreams[name, default: 0]...inAllStreams[name, default: 0]).contains(group.positionCount) {
-                found.append("Its \(inAllStreams[name, default: 0]) positions count as \(group.positionCount).")
+            if group.positionCount != positionCounts[name, default: 0] {
+                found.append("Its \(positionCounts[name, default: 0]) positions count as \(group.positionCount).")
             }
             if group.phase == .empty, group.positionCount <= 0 { found.append("It has no members and no positions.") }
             if let deadline = group.nextDeadline, deadline < group.alarm.time {
