@@ -236,6 +236,7 @@ let package = Package(
             "Libraries/LockstepByzantine",
             ["CLockstep", "Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
+        .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(
             "Libraries/LockstepTesting", ["CLockstepTesting", "Lockstep", "LockstepProcesses", .logging],
@@ -280,7 +281,6 @@ let package = Package(
             "Operations/LockstepMonitoring",
             ["Lockstep", "LockstepNetwork", .coreMetrics, .nioCore, .nioHTTP1, .nioPosix],
             resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") }),
-        .swift("Operations/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .swift("Operations/LockstepConsole", ["Lockstep", .argumentParser]),
         .program(
             "Operations/LockstepCommand",
