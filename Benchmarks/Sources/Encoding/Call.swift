@@ -21,7 +21,9 @@ struct Call {
         switch UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self)) {
         case method:
             var reader = WireReader(UnsafeRawBufferPointer(rebasing: bytes[4...]))
-            let (a, b, c): (Int, Int, Int) = (try reader.read(), try reader.read(), try reader.read())
+            let a: Int = try reader.read()
+            let b: Int = try reader.read()
+            let c: Int = try reader.read()
             try reader.finish()
             counter.add(a, b, c)
         default: counter.add(1, 1, 1)

@@ -83,7 +83,7 @@ package final class TCPNetwork: StreamNetwork {
                 let gate = try TLSGate(as: .client, credentials, whom: whom, expecting: node) { names in
                     socket.note(names: names)
                     socket.begin(on: channel)
-                } onFlaw: { [weak socket] in
+                } onProblem: { [weak socket] in
                     socket?.end(because: $0)
                 }
                 try gate.install(on: channel)

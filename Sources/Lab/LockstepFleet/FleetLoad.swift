@@ -59,7 +59,8 @@ final class FleetLoad: Sendable {
     private func call(as caller: Int, atOnce callsAtOnce: Int) async throws {
         let id = Self.id(of: caller, in: getpid())
         /// The last update whose result is known.
-        var (known, attempt): (UInt64, UInt64) = (0, 1)
+        var known: UInt64 = 0
+        var attempt: UInt64 = 1
         /// The value of `known` when an outcome was last unknown.
         var doubted: UInt64?
         while !isOver.load(ordering: .relaxed) {

@@ -70,7 +70,8 @@ struct FleetMeetings {
     private struct Visit {
         let entered: UInt64
         /// The times at which the party finished its work, and was released.
-        let (done, left): (UInt64, UInt64)
+        let done: UInt64
+        let left: UInt64
     }
 
     /// Checks that no client entered before all had arrived, that no more were inside than fit, and that none left

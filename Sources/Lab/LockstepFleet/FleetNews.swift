@@ -17,7 +17,8 @@ struct FleetNews {
 
     /// Checks that there is one order of which each listener has heard a part.
     private func checkOrder() throws(FleetViolation) {
-        var (next, previous): ([UInt64: UInt64], [UInt64: UInt64]) = ([:], [:])
+        var next: [UInt64: UInt64] = [:]
+        var previous: [UInt64: UInt64] = [:]
         for record in heard {
             let news = record.answers.map(\.answer.output)
             for (one, other) in zip(news, news.dropFirst()) {

@@ -23,7 +23,9 @@ package struct FleetWorker {
     private let callers: Int
     private let state: Int
     private let isStrict: Bool
-    private let (sharesMore, mixesCalls, usesCanary): (Bool, Bool, Bool)
+    private let sharesMore: Bool
+    private let mixesCalls: Bool
+    private let usesCanary: Bool
 
     /// - Parameter words: The arguments after ``command``.
     package init(_ words: some Collection<String>) throws {

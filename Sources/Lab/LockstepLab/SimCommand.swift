@@ -189,7 +189,8 @@ struct SimCommand: AsyncParsableCommand {
     // MARK: - Runs; true if a promise was broken
 
     private func replayOne(_ seed: UInt64, _ subject: Subject) -> Bool {
-        let (trace, violation): ([String], Violation?)
+        let trace: [String]
+        let violation: Violation?
         switch subject {
         case .multicast(let rules):
             let result = Simulation(seed: seed, rules: rules, isTraced: true).run()

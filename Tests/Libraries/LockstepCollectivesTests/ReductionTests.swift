@@ -17,7 +17,8 @@ struct ReductionTests {
             let most = Element.max
             let least = Element.min
             let inputs: [[Element]] = [[most, least, 7], [most, least, 2], [most, least + 3, 2]]
-            let (sum, cube): ([Element], Element) = ([most &* 3, least &+ 3, 11], most &* most &* most)
+            let sum: [Element] = [most &* 3, least &+ 3, 11]
+            let cube: Element = most &* most &* most
             let expected: [Reduction: [Element]] = [
                 .sum: sum, .average: [most, least + 1, 3], .product: [cube, 0, 28], .minimum: [most, least, 2],
                 .maximum: [most, least + 3, 7],

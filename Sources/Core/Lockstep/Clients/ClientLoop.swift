@@ -14,7 +14,7 @@ package final class ClientLoop: SocketLoop {
     private static let searchStep: Int64 = 200_000_000
     /// The time for which a call is sent again that members refuse as overloaded. The later updates of its session wait behind it,
     /// and they may be the ones that free memory.
-    private static let overloadPatience: Int64 = 1_000_000_000
+    private static let overloadTimeout: Int64 = 1_000_000_000
 
     package let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
     package let orders: ClientOrders
@@ -34,7 +34,7 @@ package final class ClientLoop: SocketLoop {
     /// The sessions that are open.
     private var sessions: [ClientSession] = []
     /// A problem that must be fixed before this client can talk to a member.
-    private var flaw: LockstepError?
+    private var problem: LockstepError?
     private var closing: (replies: [PendingReply], deadline: Int64)?
 
     package typealias Connect = (NodeAddress) throws(RendezvousError) -> (any ControlSocket)?
@@ -109,8 +109,8 @@ package final class ClientLoop: SocketLoop {
 
     /// Ends the waiting calls, and every session in its group.
     private func close() {
-        let patience = min(silence, configuration.callTimeout.nanoseconds)
-        closing = ([], now().deadline(after: patience))
+        let timeout = min(silence, configuration.callTimeout.nanoseconds)
+        closing = ([], now().deadline(after: timeout))
         for call in links.flatMap({ $0.calls.values.sorted { $0.number < $1.number } }) {
             call.mayHaveRun = true
             fail(call, ClientOrders.closed)
@@ -118,7 +118,7 @@ package final class ClientLoop: SocketLoop {
         for call in waiting { fail(call, ClientOrders.closed) }
         waiting = []
         for session in sessions where session.failure == nil {
-            add(ClientCall(.close, PendingReply(), in: session, deadline: now().deadline(after: patience)))
+            add(ClientCall(.close, PendingReply(), in: session, deadline: now().deadline(after: timeout)))
         }
     }
 
@@ -172,7 +172,7 @@ package final class ClientLoop: SocketLoop {
 
     private func noMember(_ call: ClientCall) -> LockstepError {
         if case .connect = call.content {
-            return flaw.map {
+            return problem.map {
                 LockstepError(
                     .joinTimedOut, "No member of \"\(configuration.cluster)\" serves this client. \($0.message)",
                     cause: $0)
@@ -194,7 +194,7 @@ package final class ClientLoop: SocketLoop {
             """
             No member could be reached before the deadline, so the call was not sent. Check the network and that the \
             nodes are running, and try again.
-            """ + (flaw.map { " \($0.message)" } ?? ""))
+            """ + (problem.map { " \($0.message)" } ?? ""))
     }
 
     private func sendWaiting() {
@@ -212,9 +212,10 @@ package final class ClientLoop: SocketLoop {
     /// Returns false if the call has to wait. Updates of a session do not overtake each other.
     private func trySending(_ call: ClientCall, _ held: inout Set<ObjectIdentifier>) -> Bool {
         if case .connect = call.content {
-            // The flaw may be that of one member, such as an expired certificate, so all members are tried first.
-            if let flaw, links.allSatisfy({ !$0.isReady }), flaw.code == .invalidConfiguration, map.hasTriedAll() {
-                fail(call, flaw)
+            // The problem may be that of one member, such as an expired certificate, so all members are tried first.
+            if let problem, links.allSatisfy({ !$0.isReady }), problem.code == .invalidConfiguration, map.hasTriedAll()
+            {
+                fail(call, problem)
                 return true
             }
             guard links.contains(where: \.isReady) else {
@@ -379,16 +380,16 @@ package final class ClientLoop: SocketLoop {
         send(.hello(cluster: configuration.cluster, name: configuration.name), on: link)
     }
 
-    package func object(to flaw: ControlError, of link: ClientLink) { close(link, describe(flaw)) }
+    package func object(to error: ControlError, of link: ClientLink) { close(link, describe(error)) }
 
     package func close(_ link: ClientLink) {
         close(link, link.connection.socket?.problem ?? "it is gone, or does not read")
     }
 
-    private func describe(_ flaw: ControlError) -> String {
-        switch flaw {
+    private func describe(_ error: ControlError) -> String {
+        switch error {
         case .otherKey:
-            self.flaw = LockstepError(
+            problem = LockstepError(
                 .invalidConfiguration,
                 """
                 The cluster "\(configuration.cluster)" and this client have different keys: give the client the \
@@ -397,14 +398,14 @@ package final class ClientLoop: SocketLoop {
             )
             return "it has a different key"
         case .otherVersion(let theirs):
-            self.flaw = LockstepError(
+            problem = LockstepError(
                 .incompatible,
                 """
                 A member speaks version \(theirs) of the messages, and this client version \(ControlLimit.wireVersion): run one \
                 release of Lockstep.
                 """)
             return "it speaks version \(theirs) of the messages"
-        case .malformed(let flaw): return "its message cannot be read: \(flaw)"
+        case .malformed(let reason): return "its message cannot be read: \(reason)"
         }
     }
 
@@ -429,7 +430,7 @@ package final class ClientLoop: SocketLoop {
                 session.changes.take(version, bytes)
             }
         case .reject(_, let sentence):
-            flaw = flaw ?? LockstepError(.rendezvousFailed, sentence)
+            problem = problem ?? LockstepError(.rendezvousFailed, sentence)
             close(link, sentence, isOrderly: true)
         case .pong: break
         default: close(link, "its message is out of sequence")
@@ -440,7 +441,7 @@ package final class ClientLoop: SocketLoop {
         let hasLostMajority = link.serves && !view.hasMajority
         link.note(view)
         orders.valueLimit.withLock { $0 = view.valueLimit }
-        flaw = nil
+        problem = nil
         map.note(view, from: link.place)
         // Closing moves the calls and the watches. A new connection learns when the member has a majority again.
         if hasLostMajority { close(link, "it has no majority", isOrderly: true) } else { followMajority() }
@@ -467,7 +468,7 @@ package final class ClientLoop: SocketLoop {
     private func close(_ link: ClientLink, _ reason: String, isOrderly: Bool = false) {
         guard sockets.remove(link) else { return }
         let isOrderly = isOrderly || hasTakenLeave(link)
-        if let flaw = link.connection.socket?.problem { self.flaw = LockstepError(.invalidConfiguration, flaw) }
+        if let text = link.connection.socket?.problem { problem = LockstepError(.invalidConfiguration, text) }
         link.connection.close()
         map.noteFailure(of: link.place)
         logger.debug(
@@ -561,7 +562,7 @@ package final class ClientLoop: SocketLoop {
         let mayHaveRun = error.code == .outcomeUnknown
         if error.code == .overloaded {
             call.overloadedSince = call.overloadedSince ?? now()
-            if let since = call.overloadedSince, now() - since > Self.overloadPatience { return fail(call, error) }
+            if let since = call.overloadedSince, now() - since > Self.overloadTimeout { return fail(call, error) }
         }
         guard error.maySucceedElsewhere, call.target == nil, call.mayBeSentAgain || !mayHaveRun else {
             return fail(call, error)
@@ -679,7 +680,7 @@ extension ClientCall {
 
     /// Returns the request that is sent to a member for this call.
     fileprivate func request(_ session: ClientSession, _ configuration: ClientConfiguration) -> ClientRequest {
-        let patience = max(0, deadline - now())
+        let timeout = max(0, deadline - now())
         switch content {
         case .connect: preconditionFailure("a connection is no request")
         case .open(let nonce):
@@ -692,7 +693,7 @@ extension ClientCall {
             let id = ClientCallID(
                 session: key, sequence: sequence, settled: session.settled(with: sequence), after: previous)
             return .update(
-                session.group, id, patience: patience, method: method, baggage: baggage ?? [], arguments: arguments)
+                session.group, id, patience: timeout, method: method, baggage: baggage ?? [], arguments: arguments)
         case .ask(let question):
             var call = CallArguments()
             call.begin(question.method, as: .askedQuery, question: number, baggage: baggage)
@@ -700,7 +701,7 @@ extension ClientCall {
             // Leave time to report which members have not answered.
             let asksAll = question.target == .all
             let bytes = MemberCallBytes(
-                group: session.group, view: 0, way: question.way, patience: asksAll ? patience / 4 * 3 : patience,
+                group: session.group, view: 0, way: question.way, patience: asksAll ? timeout / 4 * 3 : timeout,
                 payload: call.bytes)
             return asksAll ? .all(bytes) : question.point.map { .past(bytes, $0) } ?? .query(bytes)
         case .watch, .keep, .close:

@@ -20,7 +20,7 @@ final class MessageHandler: ChannelInboundHandler {
     /// Called with the first message of a connection that has come in; nil for one that goes out.
     private var onPurpose: ((_ purpose: [UInt8]) -> Bool)?
     /// Called with the description of a problem that an operator must fix.
-    private let onFlaw: (_ sentence: String) -> Void
+    private let onProblem: (_ sentence: String) -> Void
     private let decoder: FrameDecoder
     private let messages: NIOSingleStepByteToMessageProcessor<FrameDecoder>
     private var isPassingOn = false
@@ -29,11 +29,11 @@ final class MessageHandler: ChannelInboundHandler {
 
     init(
         _ socket: TCPSocket, onPurpose: ((_ purpose: [UInt8]) -> Bool)? = nil,
-        onFlaw: @escaping (_ sentence: String) -> Void
+        onProblem: @escaping (_ sentence: String) -> Void
     ) {
         self.socket = socket
         self.onPurpose = onPurpose
-        self.onFlaw = onFlaw
+        self.onProblem = onProblem
         let bytesMax = onPurpose == nil ? ControlLimit.messageBytesMax : Self.purposeBytes
         decoder = FrameDecoder(bytesMax: bytesMax, endianness: .little, oversized: .fail)
         messages = NIOSingleStepByteToMessageProcessor(decoder)
@@ -92,6 +92,6 @@ final class MessageHandler: ChannelInboundHandler {
         guard let kind = TLSRecord(bytes) else { return }
         // Send an alert, so that the caller learns of the mismatch too.
         if kind == .handshake { context.writeAndFlush(wrapOutboundOut(TLSRecord.refusal), promise: nil) }
-        onFlaw(TLSRecord.sentence)
+        onProblem(TLSRecord.sentence)
     }
 }

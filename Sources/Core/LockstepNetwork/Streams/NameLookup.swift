@@ -21,7 +21,7 @@ final class NameLookup: Resolver, Sendable {
     /// The most answers that are kept. The names of nodes that were replaced would pile up.
     private static let knownMax = 1024
     /// The time after which a connection takes the last answer. The lookup goes on, and serves the next connection.
-    private static let patience = TimeAmount.milliseconds(250)
+    private static let timeout = TimeAmount.milliseconds(250)
 
     /// The addresses of the name; none if the name has never been resolved.
     let addresses: EventLoopFuture<[SocketAddress]>
@@ -38,7 +38,7 @@ final class NameLookup: Resolver, Sendable {
         let promise = loop.makePromise(of: [SocketAddress].self)
         addresses = promise.futureResult
         if let former = Self.known.withLock({ $0[address] }) {
-            let alarm = loop.scheduleTask(in: Self.patience) { promise.succeed(former) }
+            let alarm = loop.scheduleTask(in: Self.timeout) { promise.succeed(former) }
             addresses.whenComplete { _ in alarm.cancel() }
         }
         let isFirst = Self.waiting.withLock { waiting in

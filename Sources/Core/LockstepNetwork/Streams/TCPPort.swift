@@ -58,7 +58,7 @@ final class TCPPort: StreamPort {
             if let credentials = security.certificate {
                 let gate = try TLSGate(as: .server, credentials, whom: whom, expecting: nil) { [weak socket] names in
                     socket?.note(names: names)
-                } onFlaw: {
+                } onProblem: {
                     strangers.note($0)
                 }
                 try gate.install(on: channel)
@@ -70,7 +70,7 @@ final class TCPPort: StreamPort {
             }
             if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
             return take(IncomingStream(socket: socket, purpose: purpose))
-        } onFlaw: {
+        } onProblem: {
             strangers.note("The \(whom) \($0)")
         }
         try channel.pipeline.syncOperations.addHandler(handler)

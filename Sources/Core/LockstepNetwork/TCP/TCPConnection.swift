@@ -138,8 +138,10 @@ final class TCPConnection: Sendable {
 }
 
 extension TCPConnection.State {
-    /// The limits on buffers kept for reuse: their number, and the capacity of each.
-    private static let (spareMax, spareBytesMax) = (4, 4 << 20)
+    /// The most buffers that are kept for reuse.
+    private static let spareMax = 4
+    /// The largest capacity of a buffer that is kept for reuse.
+    private static let spareBytesMax = 4 << 20
     /// The size up to which data is copied to the end of the queued bytes.
     private static let smallMax = 4 << 10
 

@@ -16,7 +16,7 @@
         /// The name of the node that was called; nil if it is unknown, or if the connection is incoming.
         private let expected: String?
         private var onOpen: ((_ names: Set<String>) -> Void)?
-        private let onFlaw: (_ sentence: String) -> Void
+        private let onProblem: (_ sentence: String) -> Void
         private var isOpen = false
         private var limit: Scheduled<Void>?
 
@@ -24,17 +24,17 @@
         ///
         /// - Parameters:
         ///   - onOpen: Called with the names that the other side's certificate is for.
-        ///   - onFlaw: Called with the description of a problem that an operator must fix.
+        ///   - onProblem: Called with the description of a problem that an operator must fix.
         init(
             as role: TLSSession.Role, _ credentials: TLSCredentials, whom: String, expecting expected: String?,
-            onOpen: @escaping (_ names: Set<String>) -> Void, onFlaw: @escaping (_ sentence: String) -> Void
+            onOpen: @escaping (_ names: Set<String>) -> Void, onProblem: @escaping (_ sentence: String) -> Void
         ) throws {
             session = try TLSSession(credentials.context, as: role)
             self.credentials = credentials
             self.whom = whom
             self.expected = expected
             self.onOpen = onOpen
-            self.onFlaw = onFlaw
+            self.onProblem = onProblem
         }
 
         /// Adds the session's handler to a connection, and the gate behind it.
@@ -61,7 +61,7 @@
         }
 
         func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            if let flaw = credentials.flaw(error, of: session.peerCertificate, whom: whom) { onFlaw(flaw) }
+            if let problem = credentials.problem(error, of: session.peerCertificate, whom: whom) { onProblem(problem) }
             context.fireErrorCaught(error)
         }
 
@@ -75,8 +75,8 @@
             limit?.cancel()
             guard let onOpen, let peer = session.peerCertificate else { return context.close(promise: nil) }
             self.onOpen = nil
-            if let flaw = credentials.flaw(of: peer, expecting: expected, whom: whom) {
-                onFlaw(flaw)
+            if let problem = credentials.problem(of: peer, expecting: expected, whom: whom) {
+                onProblem(problem)
                 return context.close(promise: nil)
             }
             isOpen = true

@@ -165,7 +165,8 @@ private final class CollectiveProgram: Program, @unchecked Sendable {
             return
         }
         guard isAlive else { return }
-        let (before, outcome): (Int, Result<[Participant], CollectiveError>)
+        let before: Int
+        let outcome: Result<[Participant], CollectiveError>
         before = team.participants.count
         do {
             let (operation, contributors) = try await step.run(in: team)

@@ -45,7 +45,9 @@ package struct ShardSimulation: Sendable {
         let trace = SimulationTrace(isOn: isTraced)
         let book = ShardBook()
         let directories = "abcde".prefix(durable.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
-        var (time, incarnation, events): (Int64, UInt64, Int) = (0, 1, 0)
+        var time: Int64 = 0
+        var incarnation: UInt64 = 1
+        var events: Int = 0
         while true {
             var scenario = random.draw {
                 ClusterScenario.draw(

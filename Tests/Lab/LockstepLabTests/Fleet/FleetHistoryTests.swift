@@ -140,9 +140,8 @@ struct FleetHistoryTests {
     @Test("The history check detects a barrier that opens early or whose generations fall")
     func earlyBarrierOpeningIsDetected() {
         #expect(violation(arrivals([5, 5, 5], [1...9, 2...4, 5...7])) != nil)
-        let (first, second): ([ClosedRange<UInt64>], [ClosedRange<UInt64>]) = (
-            [1...9, 1...9, 1...9], [20...29, 20...29, 20...29]
-        )
+        let first: [ClosedRange<UInt64>] = [1...9, 1...9, 1...9]
+        let second: [ClosedRange<UInt64>] = [20...29, 20...29, 20...29]
         #expect(violation(arrivals([5, 5, 5], first), arrivals([6, 6, 6], second)) == nil)
         #expect(violation(arrivals([6, 6, 6], first), arrivals([5, 5, 5], second)) != nil, "generations grow")
     }

@@ -7,7 +7,8 @@ struct WriteBench {
     private let memory: BenchmarkMemory
     private let setup: WriteSetup
     /// The range of the round-trip write, and the offset of the ring for bulk writes.
-    private let (place, ring): (Range<Int>, Int)
+    private let place: Range<Int>
+    private let ring: Int
     private var meeting: Meeting
     private var looking = LatencyHistogram()
     private var sleeping = LatencyHistogram()

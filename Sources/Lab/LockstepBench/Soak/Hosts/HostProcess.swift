@@ -26,7 +26,8 @@ final class HostProcess {
 
     /// Reads the process's new output, and returns the answers and the lines of its log.
     func read() -> (answers: [JournalAnswer], lines: [String]) {
-        var (answers, lines): ([JournalAnswer], [String]) = ([], [])
+        var answers: [JournalAnswer] = []
+        var lines: [String] = []
         for line in child.newLines() {
             switch JournalMessage(line) {
             case .answer(let answer): answers.append(answer)

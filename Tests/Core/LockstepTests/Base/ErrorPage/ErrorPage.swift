@@ -44,6 +44,7 @@ struct ErrorPage {
         "LockstepFabric/": "FabricError",
         "TLS": "TLS certificates and connections",
         "Rendezvous/": "RendezvousError",
+        "/RendezvousError.swift": "RendezvousError",
         "LockstepFiles/": "FileError",
         "LockstepMount/": "Mounts",
         "LockstepStore/": "StoreError",
@@ -61,6 +62,12 @@ struct ErrorPage {
     private(set) var codes: [String] = []
 
     init(sources: URL) throws {
+        for folder in ["Core", "Libraries", "Services", "Operations", "Bindings"] {
+            try addTargets(in: sources.appending(path: folder))
+        }
+    }
+
+    private mutating func addTargets(in sources: URL) throws {
         let targets = try FileManager.default.contentsOfDirectory(atPath: sources.path)
         for target in targets where target.hasPrefix("Lockstep") && !Self.omitted.contains(target) {
             let folder = sources.appending(path: target)

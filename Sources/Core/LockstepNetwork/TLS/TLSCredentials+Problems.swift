@@ -10,9 +10,9 @@
         ///   - error: The error that TLS reported.
         ///   - peer: The certificate of the other side, if it has shown one.
         ///   - whom: The description of the other side.
-        func flaw(_ error: any Error, of peer: PeerCertificate?, whom: String) -> String? {
+        func problem(_ error: any Error, of peer: PeerCertificate?, whom: String) -> String? {
             let text = "\(error)"
-            if text.contains("CERTIFICATE_VERIFY_FAILED") { return peer.map { flaw(of: $0, whom: whom) } }
+            if text.contains("CERTIFICATE_VERIFY_FAILED") { return peer.map { problem(of: $0, whom: whom) } }
             return Self.sentences.first { signs, _ in signs.contains(where: text.contains) }.map { _, sentence in
                 "The \(whom) \(sentence(files.certificate))"
             }
@@ -42,7 +42,7 @@
             ),
         ]
 
-        private func flaw(of peer: PeerCertificate, whom: String) -> String {
+        private func problem(of peer: PeerCertificate, whom: String) -> String {
             let now = time(nil)
             let until = peer.validUntil
             let from = peer.validFrom
@@ -62,7 +62,7 @@
 
         /// Describes the problem with a certificate that the authority has signed; nil if it is for a node of this
         /// cluster, and for the one that was called.
-        func flaw(of peer: PeerCertificate, expecting name: String?, whom: String) -> String? {
+        func problem(of peer: PeerCertificate, expecting name: String?, whom: String) -> String? {
             let own = peer.identities.filter { $0.cluster == node.cluster }
             if own.isEmpty {
                 return """
