@@ -234,7 +234,7 @@ let package = Package(
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift(
             "Libraries/LockstepByzantine",
-            ["CLockstep", "Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
+            ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),

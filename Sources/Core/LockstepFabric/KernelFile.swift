@@ -1,7 +1,7 @@
 import Glibc
 
 /// A reader of the small files that the kernel provides.
-package enum KernelFile {
+public enum KernelFile {
     /// Returns the bytes of a file; none if the file cannot be read.
     package static func bytes(_ path: String) -> [UInt8] {
         // The files differ between kernels, and those of a process vanish with the process. Callers expect that.
@@ -9,7 +9,7 @@ package enum KernelFile {
     }
 
     /// Returns the text of a file; nil if the file is empty or cannot be read.
-    package static func text(_ path: String) -> String? {
+    public static func text(_ path: String) -> String? {
         let bytes = bytes(path)
         return bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
     }

@@ -42,7 +42,8 @@ struct ForeignName {
     private var clockMistake: Mistake? {
         switch name {
         case "Date": isMadeWithoutArguments || member == "now" || label == "timeIntervalSinceNow" ? clock : nil
-        case "ContinuousClock", "SuspendingClock", "DispatchTime", "DispatchWallTime": clock
+        case "Timestamp": member == "present" ? clock : nil
+        case "LocalClock", "ContinuousClock", "SuspendingClock", "DispatchTime", "DispatchWallTime": clock
         case _ where Self.clockFunctions.contains(name) && isCalledLikeC: clock
         default: nil
         }

@@ -1,4 +1,4 @@
-import LockstepControl
+@_spi(Services) import LockstepControl
 import Logging
 
 extension StreamCaller {

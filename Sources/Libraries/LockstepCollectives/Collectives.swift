@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// This process's access to the teams of a cluster.
 ///
@@ -38,7 +38,7 @@ public final class Collectives: Sendable {
         self.tuning = tuning
         var options = GroupOptions()
         // Inputs travel as bytes, which all programs decode alike.
-        options.build = 0
+        options.assumesEqualBuilds = true
         options.needsReplica = true
         options.poller = 0
         // An operation adds nothing to the state for long, and a refusal would cost its participant's place.
@@ -91,7 +91,7 @@ public final class Collectives: Sendable {
     /// - Throws: ``CollectiveError`` with ``CollectiveError/Code/timedOut`` after ``Team/Options/timeout``, or `LockstepError`.
     public func team(_ name: String, size: Int, options: Team.Options = Team.Options()) async throws -> Team {
         // The ID is never 0, which stands for no root in a signature.
-        let participant = Participant(name: options.name ?? self.name, id: randomNumber() | 1)
+        let participant = Participant(name: options.name ?? self.name, id: localRandomNumber() | 1)
         let hasValidNames = [name, participant.name].allSatisfy { (1...Self.nameBytesMax).contains($0.utf8.count) }
         let hasValidSizes = (1...TeamState.participantsMax).contains(size) && options.minimumSize >= 1
         guard hasValidNames, hasValidSizes, options.timeout > .zero else {

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// One participant's access to a named team, whose participants make the same operations in the same order.
@@ -158,8 +158,10 @@ public final class Team: Sendable {
                     .timedOut,
                     "The team \"\(name)\" cannot form, because a member has called neither `team` nor `collectives()`. `lockstep status` names it."
                 )
-            } catch let error as LockstepError where error.isUnavailable && !error.mayHaveRun && now() < deadline {
-                try await sleep(for: .milliseconds(20))
+            } catch let error as LockstepError
+                where error.isUnavailable && !error.mayHaveRun && LocalClock.now < deadline
+            {
+                try await LocalClock.sleep(for: .milliseconds(20))
             }
         }
     }
@@ -249,12 +251,12 @@ public final class Team: Sendable {
         from round: UInt64, expire: nonisolated(nonsending) () async throws -> Void
     ) async throws -> Receipt {
         var waited: Int64 = 0
-        var lookedAt = now()
+        var lookedAt = LocalClock.now
         var failingSince: Int64?
         while true {
             if let receipt = try await collectives.mailboxes.next(for: me.id) { return receipt }
             guard state.withLock(\.activity) != .left else { throw CollectiveError.removed(from: name) }
-            let firstAttempt = failingSince ?? now()
+            let firstAttempt = failingSince ?? LocalClock.now
             failingSince = firstAttempt
             do {
                 // The replica of a member fills its mailbox, and the question only reveals a removal.
@@ -263,10 +265,11 @@ public final class Team: Sendable {
                 failingSince = nil
                 if receipt != nil { continue }
             } catch let error as LockstepError where error.isTransient && !error.isMemberOut {
-                guard now() - firstAttempt < options.timeout.nanoseconds else { throw error }
+                guard LocalClock.now - firstAttempt < options.timeout.nanoseconds else { throw error }
             }
             // A long gap means that this process or the cluster has stood still. The other participants may have too, so it does not count.
-            waited += min(now() - exchange(&lookedAt, with: now()), 3 * Mailboxes.checkInterval.nanoseconds)
+            waited += min(
+                LocalClock.now - exchange(&lookedAt, with: LocalClock.now), 3 * Mailboxes.checkInterval.nanoseconds)
             if waited >= options.timeout.nanoseconds { try await expire() }
         }
     }

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// This process's access to the locks, semaphores, elections and barriers that the members of a cluster and its clients
@@ -111,7 +111,7 @@ public final class Coordination: Sendable {
     ) async throws {
         var options = options
         // Values travel as bytes, which all programs decode alike.
-        options.build = 0
+        options.assumesEqualBuilds = true
         options.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
         let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
             Coordinator(actorSystem: $0)
@@ -197,15 +197,17 @@ public final class Coordination: Sendable {
             }
             do {
                 if let failure { throw failure }
-                try await sleep(for: Group<Coordinator>.interruptionPause)
+                try await LocalClock.sleep(for: Group<Coordinator>.interruptionPause)
                 switch recovery {
                 case .reclaim: interrupted = ticket
                 case .askAgain:
                     // The requests of an excluded incarnation cannot be withdrawn, and end after its grace.
-                    let rest = Duration.nanoseconds((limit?.deadline ?? .max) - now())
+                    let rest = Duration.nanoseconds((limit?.deadline ?? .max) - LocalClock.now)
                     _ = try await within(rest) { await self.insist { try await withdraw(ticket) } }
                 }
-                if let limit, now() >= limit.deadline { throw LockstepError.timedOut(key, after: limit.timeout) }
+                if let limit, LocalClock.now >= limit.deadline {
+                    throw LockstepError.timedOut(key, after: limit.timeout)
+                }
             } catch {
                 // The withdrawal takes its place in the order before the caller asks for anything else.
                 Task.immediate { await insist { try await withdraw(ticket) } }
@@ -265,7 +267,7 @@ public final class Coordination: Sendable {
     private func token(of turn: Turn, within limit: Limit?) async throws -> UInt64 {
         guard let limit else { return try await turn.token() }
         let alarm = Task {
-            try await sleep(for: .nanoseconds(max(0, limit.deadline - now())))
+            try await LocalClock.sleep(for: .nanoseconds(max(0, limit.deadline - LocalClock.now)))
             turn.end(.failure(LockstepError.timedOut(turn.key, after: limit.timeout)))
         }
         defer { alarm.cancel() }
@@ -288,7 +290,7 @@ public final class Coordination: Sendable {
                     return false
                 }
                 // This runs in a task that nothing cancels, so the pause cannot fail.
-                try? await sleep(for: Self.retryPause)
+                try? await LocalClock.sleep(for: Self.retryPause)
             }
         }
     }

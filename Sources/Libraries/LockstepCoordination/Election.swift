@@ -42,7 +42,7 @@ public struct Election: Sendable {
                         "a candidate stands again", metadata: ["office": "\(gate.key)", "reason": "\(error)"])
                 }
                 lastCode = error.code
-                try await sleep(for: Coordination.retryPause)
+                try await LocalClock.sleep(for: Coordination.retryPause)
             }
         }
     }

@@ -45,7 +45,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
 
     private func put(_ value: Value?, at key: String, replacing version: UInt64?) async throws -> UInt64? {
         guard let value else { return try await store.remove(at: key, on: shelf, replacing: version) }
-        return try await store.put(encoded(value), at: key, on: shelf, replacing: version)
+        return try await store.put(WireWriter.bytes(of: value), at: key, on: shelf, replacing: version)
     }
 
     /// Watches the keys that begin with `prefix`: first their current values, then every change, in order.
@@ -96,7 +96,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
                     case .change(.put(watch.shelf, let key, let bytes, let own), let version)? where version > known:
                         guard key.hasPrefix(watch.prefix) else { continue }
                         guard let bytes else { return .removed(key) }
-                        return .set(key, Versioned(value: try decoded(bytes), version: own ?? version))
+                        return .set(key, Versioned(value: try WireReader.value(in: bytes), version: own ?? version))
                     case .lagged?:
                         return try await look()
                     default:
@@ -120,7 +120,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     }
 
     fileprivate static func decode(_ entry: Store.Entry) throws -> Versioned<Value> {
-        Versioned(value: try decoded(entry.bytes), version: entry.version)
+        Versioned(value: try WireReader.value(in: entry.bytes), version: entry.version)
     }
 
     fileprivate static func decode(_ listing: Store.Listing) throws -> [String: Versioned<Value>] {

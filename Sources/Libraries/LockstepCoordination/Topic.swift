@@ -17,7 +17,9 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
     }
 
     /// Sends a message to all current subscribers. When this returns, all members have it.
-    public func publish(_ message: Message) async throws { try await store.say(try encoded(message), on: name) }
+    public func publish(_ message: Message) async throws {
+        try await store.say(try WireWriter.bytes(of: message), on: name)
+    }
 
     /// The messages from now on: from when this property is read, not from when iteration begins.
     public var messages: Messages { Messages(name: name, changes: store.group.changes) }
@@ -52,7 +54,7 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
                 while true {
                     switch try await changes.next() {
                     case .change(.said(name, let bytes), _)?:
-                        return .message(try decoded(bytes))
+                        return .message(try WireReader.value(in: bytes))
                     case .lagged?:
                         return .missed
                     default:

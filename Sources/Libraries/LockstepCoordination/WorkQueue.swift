@@ -38,7 +38,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     @discardableResult
     public func add(_ item: Item, after delay: Duration = .zero) async throws -> UInt64 {
         try retries.check()
-        return try await coordinator.offer(try encoded(item), to: key, after: delay, retries, awaitedBy: nil)
+        return try await coordinator.offer(
+            try WireWriter.bytes(of: item), to: key, after: delay, retries, awaitedBy: nil)
     }
 
     /// Adds an item, and waits for the result of its consumer.
@@ -59,7 +60,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         let coordinator = coordinator
         let key = key
         let retries = retries
-        let bytes = try encoded(item)
+        let bytes = try WireWriter.bytes(of: item)
         let forget: @Sendable (Ticket) async throws -> Void = {
             try await coordinator.forgetResult(of: key, ticket: $0)
         }
@@ -122,7 +123,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
                 closure of `withNext`.
                 """)
         }
-        return try decoded(result)
+        return try WireReader.value(in: result)
     }
 
     // MARK: - Consuming
@@ -148,7 +149,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         try await doNext(within: timeout) { [key] item, isAwaited in
             let value = try await body(item)
             guard isAwaited else { return (value, nil) }
-            let result = try encoded(value)
+            let result = try WireWriter.bytes(of: value)
             guard result.count <= Self.resultBytesMax else {
                 throw LockstepError(
                     .invalid,
@@ -178,7 +179,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             guard let found else { throw LockstepError.lost(key) }
             hasBegun = true
             let (value, result) = try await coordination.scopes.run(grant, of: key) {
-                try await body(try decoded(found.bytes), found.caller != nil)
+                try await body(try WireReader.value(in: found.bytes), found.caller != nil)
             }
             let isDone = await coordination.giveBack { try await coordinator.finish(key, ticket: ticket, with: result) }
             guard isDone else { throw LockstepError.lost(key) }
@@ -213,7 +214,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     ) async throws -> [WorkItem<Item>] {
         try await coordinator.items(of: key, state, after: id, max: max).map { item in
             WorkItem(
-                id: item.number, content: try decoded(item.bytes), attempts: item.attempts, failure: item.failure)
+                id: item.number, content: try WireReader.value(in: item.bytes), attempts: item.attempts,
+                failure: item.failure)
         }
     }
 

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import NIOHTTP1
 
 /// The paths of a node's monitoring port.

@@ -62,7 +62,8 @@ public final class KafkaServer: Sendable {
 }
 
 extension KafkaServer: LeaveAware {
-    package func prepareToLeave() async {
+    /// Closes the port, and answers the requests that have begun. The node calls this before it leaves its cluster.
+    public func prepareToLeave() async {
         await port.close()
         broker.connections.stopAll()
         await broker.node.waitForAnswers { self.broker.connections.isEmpty }

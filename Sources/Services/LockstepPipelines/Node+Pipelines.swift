@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Logging
 import Synchronization
 
@@ -10,7 +10,7 @@ package struct PipelineService: Sendable {
     fileprivate init(on node: Node) async throws {
         var options = GroupOptions()
         // Any program may host the board, and a report adds nothing to the state.
-        options.build = 0
+        options.assumesEqualBuilds = true
         options.allowedAtMemoryLimit = ["report"]
         let board = try await node.host(Self.group, options: options) { PipelineBoard(actorSystem: $0) }
         let first = node.membership

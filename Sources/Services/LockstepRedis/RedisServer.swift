@@ -53,7 +53,8 @@ public final class RedisServer: Sendable {
 }
 
 extension RedisServer: LeaveAware {
-    package func prepareToLeave() async {
+    /// Closes the port, and answers the commands that have begun. The node calls this before it leaves its cluster.
+    public func prepareToLeave() async {
         await port.close()
         await server.finishCommands()
     }

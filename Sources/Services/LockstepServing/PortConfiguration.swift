@@ -1,5 +1,5 @@
 import Glibc
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepNetwork
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
 import Glibc
-import Lockstep
+@_spi(Services) import Lockstep
 import Logging
 import NIOCore
 
@@ -37,7 +37,7 @@ struct PortCredentials: StreamCredentials {
             guard let logger, validUntil < time(nil) + Self.warningSeconds else { return }
             logger.warning(
                 "the port's certificate has expired or expires soon: replace its files",
-                metadata: ["file": "\(certificateFile)", "valid until": "\(utcText(validUntil))"])
+                metadata: ["file": "\(certificateFile)", "valid until": "\(validUntilText)"])
         #else
             throw LockstepError(
                 .invalidConfiguration,

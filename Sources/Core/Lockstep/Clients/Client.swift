@@ -46,13 +46,13 @@ public final class Client: Sendable {
     public var members: [View.Member] { core.orders.members }
 
     /// Returns the credentials for direct connections to members and to other clients.
-    package func channelCredentials() throws -> ChannelCredentials {
+    public func channelCredentials() throws -> ChannelCredentials {
         guard let credentials = core.credentials, !core.orders.isClosed else { throw ClientOrders.closed }
         return credentials
     }
 
     /// The places at which the members accept channels, in rank order; nil once the client is closed.
-    package var channelAddresses: [ChannelAddress]? {
+    public var channelAddresses: [ChannelAddress]? {
         core.orders.isClosed ? nil : members.filter(\.role.hosts).map(\.channelAddress)
     }
 

@@ -1,12 +1,14 @@
 import Glibc
 
-/// Owns a descriptor. Every received descriptor is wrapped in this type at once, so that none can leak.
+/// The owner of a file descriptor, which closes the descriptor when its last reference is released.
 ///
-/// It is closed with the last reference; keep one alive for as long as `number` is in use.
-package final class Descriptor: Sendable {
-    package let number: Int32
+/// Keep a reference for as long as ``number`` is in use.
+public final class Descriptor: Sendable {
+    /// The descriptor's number, for system calls.
+    public let number: Int32
 
-    package init(owning number: Int32) {
+    /// Takes over an open descriptor, which no other code may close.
+    public init(owning number: Int32) {
         precondition(number >= 0, "only an open descriptor can be owned")
         self.number = number
     }

@@ -66,7 +66,8 @@ extension LockstepError {
         LockstepError(.unsupported, "The group \"\(group)\" has no log. Host it with `durability: .everyMember`.")
     }
 
-    package static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
+    /// The error of a call on a node that has left its cluster for good.
+    public static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
 
     package static let isLeaving = LockstepError(.notMember, "This node is leaving its cluster. Call another member.")
 

@@ -27,7 +27,7 @@ extension LockstepError {
     }
 
     /// True for the transient errors that say that the group cannot be reached at present, as in a failover.
-    package var isUnavailable: Bool {
+    public var isUnavailable: Bool {
         switch code {
         case .notExecuted, .outcomeUnknown, .noAnswer, .excluded, .notReplica, .groupNotActive, .groupSuspended: true
         default: false
@@ -35,10 +35,10 @@ extension LockstepError {
     }
 
     /// True if the member that was asked is out of the cluster, so that only another member or incarnation can take the call.
-    package var isMemberOut: Bool { code == .excluded || code == .notMember || code == .storageFailed }
+    public var isMemberOut: Bool { code == .excluded || code == .notMember || code == .storageFailed }
 
     /// True if a client's request may succeed through another member.
-    package var maySucceedElsewhere: Bool {
+    public var maySucceedElsewhere: Bool {
         switch code {
         case .groupNotHosted, .notSender, .overloaded: true
         default: isUnavailable || isMemberOut

@@ -16,9 +16,17 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
     /// True if the error will last although its code is usually transient, as an exclusion does for a node that never rejoins.
     package var isFinal = false
     /// True if an earlier step of the operation may have had an effect, whatever the code says of the step that has failed.
-    package var followsAnEffect = false
+    ///
+    /// Set it before passing on the error of an operation with several steps. ``mayHaveRun`` is then true.
+    public var followsAnEffect = false
 
-    package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
+    /// Creates an error.
+    ///
+    /// - Parameters:
+    ///   - code: The kind of error, which decides whether callers try again.
+    ///   - message: Sentences that say what happened, to which thing, and what to do.
+    ///   - cause: The error that has led to this error.
+    public init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
         self.code = code
         self.message = message
         self.cause = cause

@@ -8,11 +8,11 @@ public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringCo
     /// Makes a point in time.
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
-    /// The time of this host's clock.
-    package static var present: Timestamp { Timestamp(nanoseconds: lockstep_realtime_ns()) }
+    /// The time of this host's clock. It differs on each replica, so an update must use `context.now` instead.
+    public static var present: Timestamp { Timestamp(nanoseconds: lockstep_realtime_ns()) }
 
     /// The milliseconds since 1970.
-    @inlinable package var milliseconds: Int { Int(nanoseconds / 1_000_000) }
+    @inlinable public var milliseconds: Int { Int(nanoseconds / 1_000_000) }
 
     /// The time from an earlier point to a later one.
     public static func - (later: Timestamp, earlier: Timestamp) -> Duration {

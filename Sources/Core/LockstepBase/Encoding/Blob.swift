@@ -77,7 +77,8 @@ public struct Blob: Sendable {
     private var bytes: SharedBytes { storage.bytes.withLock(\.self)[range] }
 
     /// A blob with these bytes that is not copied when the running method returns. That blob occupies the sender's pool until it is dropped.
-    package var borrowed: Blob { Blob(bytes) }
+    @_spi(Services)
+    public var borrowed: Blob { Blob(bytes) }
 
     /// True if the bytes are in the pool of some node.
     var isPooled: Bool { bytes.isPooled }

@@ -2,11 +2,13 @@ import Glibc
 
 /// Memory of many megabytes that is about to be filled for the first time: the kernel is asked to back it with large pages,
 /// since page faults would otherwise take most of the time. The kernel may decline.
-package enum LargeMemory {
+@_spi(Services)
+public enum LargeMemory {
     private static let least = 4 << 20
     private static let pageSize = 4096
 
-    package static func prepare(_ memory: UnsafeMutableRawBufferPointer) {
+    /// Asks for large pages. It does nothing for memory of less than 4 MiB.
+    public static func prepare(_ memory: UnsafeMutableRawBufferPointer) {
         guard memory.count >= least, let start = memory.baseAddress else { return }
         let first = UnsafeMutableRawPointer(
             bitPattern: (UInt(bitPattern: start) + UInt(pageSize) - 1) & ~UInt(pageSize - 1))

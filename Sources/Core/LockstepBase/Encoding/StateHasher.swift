@@ -95,16 +95,17 @@ public struct StateHasher: Sendable {
     }
 }
 
-/// A 64-bit hash that is the same everywhere, for values compared between machines. It is not for keys that an
-/// adversary chooses.
-package enum StableHash {
+/// A fast hash that is the same in every process and every release, so that replicated state may depend on it.
+///
+/// It is not cryptographic: an attacker can construct collisions.
+public enum StableHash {
     // Odd numbers with about as many ones as zeros, from the digits of π.
     private static let first: UInt64 = 0x243F_6A88_85A3_08D3
     private static let second: UInt64 = 0x1319_8A2E_0370_7345
     private static let third: UInt64 = 0xA409_3822_299F_31D1
 
-    /// Hashes bytes, eight at a step.
-    package static func of(_ bytes: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
+    /// Returns the hash of some bytes. Another seed gives an unrelated hash.
+    public static func of(_ bytes: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
         var hash = seed ^ first
         var offset = 0
         while offset + 8 <= bytes.count {
@@ -124,8 +125,8 @@ package enum StableHash {
     /// Hashes the UTF-8 of a text.
     package static func of(_ text: String) -> UInt64 { Array(text.utf8).withUnsafeBytes { of($0) } }
 
-    /// Folds a word into a hash: the halves of a full product, so that every bit reaches every other.
-    package static func mix(_ hash: UInt64, _ word: UInt64) -> UInt64 {
+    /// Returns a hash that depends on an earlier hash and on one more word.
+    public static func mix(_ hash: UInt64, _ word: UInt64) -> UInt64 {
         let product = (hash ^ word ^ second).multipliedFullWidth(by: third)
         // Adding the hash again keeps it alive where the product is zero.
         return (product.high ^ product.low) &+ (hash << 29 | hash >> 35)

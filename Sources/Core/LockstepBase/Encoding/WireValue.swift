@@ -1,8 +1,10 @@
 // One value, and nothing else, in bytes of its own.
 
 extension WireWriter {
-    /// The bytes of a value.
-    package static func bytes(of value: some Encodable) throws -> [UInt8] {
+    /// Returns the encoding of one value, as calls and snapshots have it.
+    ///
+    /// - Throws: The error of the value's `encode(to:)`, or an error for a value that has no unambiguous encoding.
+    public static func bytes(of value: some Encodable) throws -> [UInt8] {
         var writer = WireWriter()
         try writer.write(value)
         return writer.bytes
@@ -17,8 +19,10 @@ extension WireWriter {
 }
 
 extension WireReader {
-    /// The value that all of the bytes are.
-    package static func value<Value: Decodable>(in bytes: UnsafeRawBufferPointer) throws -> Value {
+    /// Decodes one value from memory that has its encoding and nothing else.
+    ///
+    /// - Throws: An error if the bytes are no such value, or if bytes are left over.
+    public static func value<Value: Decodable>(in bytes: UnsafeRawBufferPointer) throws -> Value {
         var reader = WireReader(bytes)
         let value = try reader.read(Value.self)
         try reader.finish()
@@ -33,8 +37,10 @@ extension WireReader {
         }
     }
 
-    /// The value that all of the bytes are.
-    package static func value<Value: Decodable>(in bytes: [UInt8]) throws -> Value {
+    /// Decodes the value whose encoding ``WireWriter/bytes(of:)`` has returned.
+    ///
+    /// - Throws: An error if the bytes are no such value, or if bytes are left over.
+    public static func value<Value: Decodable>(in bytes: [UInt8]) throws -> Value {
         try bytes.withUnsafeBytes { try value(in: $0) }
     }
 }

@@ -1,11 +1,16 @@
-/// Runs a closure at the earliest of some deadlines. Its owner keeps it under a lock.
-package struct DeadlineAlarm: Sendable {
+/// An alarm that runs a closure at the earliest of some deadlines, so that many waits need only one timer.
+///
+/// The alarm is not thread-safe. Keep it under the lock that protects the waits.
+public struct DeadlineAlarm: Sendable {
     private var pending: (deadline: Int64, task: Task<Void, any Error>)?
 
-    package init() {}
+    /// Creates an alarm that is not set.
+    public init() {}
 
-    /// Makes sure that `ring` runs by `deadline`. It should call ``clear()``, and then set the next deadline.
-    package mutating func set(by deadline: Int64, _ ring: @autoclosure () -> @Sendable () -> Void) {
+    /// Makes sure that `ring` runs by a deadline of ``LocalClock``. It does nothing if the alarm is set to an earlier time.
+    ///
+    /// `ring` should call ``clear()``, end the waits that are due, and then set the next deadline.
+    public mutating func set(by deadline: Int64, _ ring: @autoclosure () -> @Sendable () -> Void) {
         let pendingDeadline = pending?.deadline ?? .max
         guard deadline < pendingDeadline else { return }
         clear()
@@ -16,5 +21,6 @@ package struct DeadlineAlarm: Sendable {
         pending = (deadline, task)
     }
 
-    package mutating func clear() { pending.take()?.task.cancel() }
+    /// Cancels the alarm.
+    public mutating func clear() { pending.take()?.task.cancel() }
 }

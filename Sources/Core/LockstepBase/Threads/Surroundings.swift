@@ -43,18 +43,18 @@ package func randomNumber() -> UInt64 { simulatedSurroundings?.nextRandom() ?? .
 
 extension Duration {
     /// The duration in whole nanoseconds, or the nearest number that `Int64` can hold.
-    package var nanoseconds: Int64 { Int64(clamping: attoseconds / 1_000_000_000) }
+    public var nanoseconds: Int64 { Int64(clamping: attoseconds / 1_000_000_000) }
 
     /// The duration, limited to 292 years in both directions, so that a sum or a multiple of it cannot overflow.
-    package var clamped: Duration { .nanoseconds(nanoseconds) }
+    public var clamped: Duration { .nanoseconds(nanoseconds) }
 
-    /// The time on the monotonic clock at which a wait of this length that begins now ends.
-    package var deadline: Int64 { now().deadline(after: nanoseconds) }
+    /// The reading of ``LocalClock`` at which a wait of this length ends, if the wait begins now. It cannot overflow.
+    public var deadline: Int64 { now().deadline(after: nanoseconds) }
 }
 
 extension Int64 {
-    /// Returns this time plus `nanoseconds`; `Int64.max - 1` if that overflows.
-    package func deadline(after nanoseconds: Int64) -> Int64 {
+    /// Returns the reading of ``LocalClock`` that follows this reading by some nanoseconds; `Int64.max - 1` if that overflows.
+    public func deadline(after nanoseconds: Int64) -> Int64 {
         // Callers subtract the present time from a deadline, which must not overflow either.
         let (sum, overflow) = addingReportingOverflow(Swift.max(nanoseconds, .min / 2))
         return overflow ? .max - 1 : sum

@@ -1,14 +1,15 @@
-/// The place at which a process accepts `Channels`.
+/// The place at which a process accepts direct channels.
 @Wire
-package struct ChannelAddress: Hashable, Sendable, Codable {
+public struct ChannelAddress: Hashable, Sendable, Codable {
     /// A random number, by which processes of the same host find the listener. A member uses its incarnation.
-    package let id: UInt64
+    public let id: UInt64
     /// The port for other hosts.
-    package let port: NodeAddress?
+    public let port: NodeAddress?
     /// True for the channels on which a member serves its mirror.
     package var isForMirror = false
 
-    package init(id: UInt64, port: NodeAddress?) {
+    /// Creates the address of a listener.
+    public init(id: UInt64, port: NodeAddress?) {
         self.id = id
         self.port = port
     }

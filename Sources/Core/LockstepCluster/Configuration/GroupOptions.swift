@@ -60,8 +60,10 @@ public struct GroupOptions: Sendable, Hashable {
     /// The keys with which this node signs the history of a durable group; nil for none.
     public var signing: HistorySigning?
 
-    /// True if only members with a replica may call the group. Its replicas never move then.
-    package var needsReplica = false
+    /// True if only members with a replica may call the group. A rebalancing then never moves its replicas.
+    ///
+    /// Set it if the callers depend on their local replica, for example on its published changes.
+    public var needsReplica = false
     /// The identity of the actor's code; nil for this program's (``BuildID``).
     package var build: UInt64?
     /// For tests: the replica is made anew from a snapshot after one in this many updates; 0 for never.

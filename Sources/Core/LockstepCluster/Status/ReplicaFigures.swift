@@ -34,10 +34,10 @@ public struct ReplicaFigures: Sendable {
 
 /// A lock, a semaphore or an election that is held.
 public struct LockStatus: Sendable, Equatable, Encodable {
-    /// The most locks that a group reports.
-    package static let countMax = 100
+    /// The most locks that a group reports, so that a status page stays small.
+    public static let countMax = 100
     /// The most names in each list of a lock.
-    package static let namesMax = 20
+    public static let namesMax = 20
 
     /// The name of the lock.
     public let name: String
@@ -50,7 +50,8 @@ public struct LockStatus: Sendable, Equatable, Encodable {
     /// The number of all waiters.
     public let waiting: Int
 
-    package init(name: String, capacity: Int, holders: [String], waiters: [String], waiting: Int) {
+    /// Describes a lock, with at most ``namesMax`` names in each list.
+    public init(name: String, capacity: Int, holders: [String], waiters: [String], waiting: Int) {
         self.name = name
         self.capacity = capacity
         self.holders = holders

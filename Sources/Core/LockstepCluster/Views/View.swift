@@ -64,8 +64,8 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         package let peer: Peer
         /// The address at which the member listens for nodes of other hosts; nil if it does not listen.
         package let address: NodeAddress?
-        /// The place at which the member accepts ``Channels``.
-        package var channelAddress: ChannelAddress { ChannelAddress(id: incarnation, port: address) }
+        /// The place at which the member accepts direct channels.
+        public var channelAddress: ChannelAddress { ChannelAddress(id: incarnation, port: address) }
 
         /// The member's role in the cluster.
         public var role: NodeRole { traits.role }

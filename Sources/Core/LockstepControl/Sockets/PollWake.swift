@@ -2,8 +2,8 @@ import CLockstep
 import Glibc
 import Synchronization
 
-/// Wakes the one thread that polls `reader`, from any other, until that thread closes it.
-package final class PollWake: Sendable {
+/// The means by which any thread wakes the one thread that waits for some sockets.
+public final class PollWake: Sendable {
     private struct Ends {
         var reader: Descriptor
         var writer: Descriptor
@@ -25,7 +25,8 @@ package final class PollWake: Sendable {
         ends.withLock { $0?.reader.number ?? -1 }
     }
 
-    package func wake() {
+    /// Ends the present wait of that thread, or else its next wait.
+    public func wake() {
         ends.withLock { ends in
             guard let ends else { return }
             var byte: UInt8 = 1

@@ -2,7 +2,7 @@ import Glibc
 import Logging
 
 /// The credentials with which a member or a client opens ``Channels``.
-package struct ChannelCredentials: Sendable {
+public struct ChannelCredentials: Sendable {
     package let identity: NodeIdentity
     package let key: SecretKey
     /// Nil if the process cannot trust other hosts.
@@ -19,8 +19,9 @@ package struct ChannelCredentials: Sendable {
 
 /// Direct connections between processes of a cluster, for data that needs no order. Both ends prove the cluster's key, and connections
 /// between hosts have the cluster's TLS. One thread at a time may use the object, and only ``wake`` may be used beside it.
-package final class Channels: SocketLoop {
-    package enum Event {
+public final class Channels: SocketLoop {
+    /// Something that has happened on one channel.
+    public enum Event {
         /// A channel that this process has opened is ready for messages. A listener learns of a channel by its first message.
         case opened
         case message([UInt8], Descriptor?)
@@ -49,30 +50,37 @@ package final class Channels: SocketLoop {
     }
 
     /// The size of the largest message.
-    package static let messageBytesMax = 64 << 20
+    public static let messageBytesMax = 64 << 20
     /// The first byte of a plain message. On one host, a short plain message passes to the socket and back as it is. That matters to
     /// a process that wakes for each message: with cold caches, the layers of other messages take longer than the system calls.
-    package static let plainMark: UInt8 = 0xff
+    public static let plainMark: UInt8 = 0xff
     package static let messagesPerTurn = 64
     private static let linksMax = 8192
 
     package let sockets: SocketSet<Message, Link, Never>
     package private(set) var deadline: Int64?
-    /// Nil unless this object listens.
-    package let address: ChannelAddress?
+    /// The place at which other processes reach this object; nil unless it listens.
+    public let address: ChannelAddress?
     private let credentials: ChannelCredentials
     /// Keeps the port of a client open.
     private var endpoint: StreamEndpoint?
     private var events: [(channel: UInt64, event: Event)] = []
 
     /// Creates channels that only call.
-    package convenience init(_ credentials: ChannelCredentials) throws {
+    public convenience init(_ credentials: ChannelCredentials) throws {
         try self.init(credentials, at: nil, onThisHost: false, comingIn: nil)
     }
 
-    /// Creates channels that listen at a port of their own.
+    /// Creates channels that listen at a port of their own, and on this host too if `onThisHost` is true.
+    ///
+    /// - Throws: `invalidConfiguration` for the credentials of a client without seeds, or if the port cannot be opened.
+    public convenience init(_ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws {
+        try await self.init(credentials, at: port, id: randomNumber(), onThisHost: onThisHost)
+    }
+
+    /// Creates channels that listen at a port of their own, with a known ``ChannelAddress/id``.
     package convenience init(
-        _ credentials: ChannelCredentials, at port: NodeAddress, id: UInt64 = randomNumber(), onThisHost: Bool
+        _ credentials: ChannelCredentials, at port: NodeAddress, id: UInt64, onThisHost: Bool
     ) async throws {
         guard let caller = credentials.caller else {
             throw LockstepError(
@@ -101,13 +109,13 @@ package final class Channels: SocketLoop {
     }
 
     /// A descriptor that is readable when ``takeEvents(waitingUntil:)`` has work, or after a wake.
-    package var descriptor: Int32 { sockets.descriptor }
+    public var descriptor: Int32 { sockets.descriptor }
 
-    /// Ends the wait of ``takeEvents(waitingUntil:)``.
-    package var wake: PollWake { sockets.orders.wake }
+    /// The means by which another thread ends the wait of ``takeEvents(waitingUntil:)``.
+    public var wake: PollWake { sockets.orders.wake }
 
     /// Begins to connect, on this host if the listener is there. Returns the number of the channel; nil if it cannot be reached.
-    package func open(to address: ChannelAddress) -> UInt64? {
+    public func open(to address: ChannelAddress) -> UInt64? {
         // A local socket whose owner is unknown is not used. The result reports a failure to connect.
         let socket: (any ControlSocket)? =
             if case .success(let socket) = LocalSocket.connect(to: address.text), (try? socket.peer().user) == getuid()
@@ -125,23 +133,26 @@ package final class Channels: SocketLoop {
     }
 
     /// Returns true if a channel can carry descriptors.
-    package func isOnThisHost(_ channel: UInt64) -> Bool { sockets[channel]?.connection.socket?.isOnOneHost == true }
+    public func isOnThisHost(_ channel: UInt64) -> Bool { sockets[channel]?.connection.socket?.isOnOneHost == true }
 
     /// Returns true if a channel is open, and has passed all earlier messages to the kernel.
-    package func hasRoom(_ channel: UInt64) -> Bool { sockets[channel]?.connection.waitingBytes == 0 }
+    public func hasRoom(_ channel: UInt64) -> Bool { sockets[channel]?.connection.waitingBytes == 0 }
 
     /// Sends a message on a channel that has room. A message with a descriptor must not be longer than 64 KiB.
-    package func send(_ bytes: [UInt8], with descriptor: Descriptor? = nil, on channel: UInt64) {
+    public func send(_ bytes: [UInt8], with descriptor: Descriptor? = nil, on channel: UInt64) {
         guard let link = sockets[channel] else { return }
         let isPlain = bytes.first == Self.plainMark && bytes.count <= ControlLimit.messageBytesMax && descriptor == nil
         if isPlain, link.connection.waitingBytes == 0, link.plainSocket?.send(bytes) == 0 { return }
         send(.data(bytes), with: descriptor, on: link)
     }
 
-    package func close(_ channel: UInt64) { sockets[channel].map(close) }
+    /// Closes a channel. Its last event is ``Event/closed(_:)``.
+    public func close(_ channel: UInt64) { sockets[channel].map(close) }
 
-    /// Serves the connections, and returns their events. The wait also ends when a channel gets room.
-    package func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Event)] {
+    /// Serves the connections, and returns their events.
+    ///
+    /// The call blocks until there is an event, a channel gets room, another thread uses ``wake``, or `LocalClock` reaches the deadline.
+    public func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Event)] {
         self.deadline = events.isEmpty ? deadline : 0
         let unserved = sockets.wait(until: nextDeadline).filter { !receivePlain(on: $0) }
         if !unserved.isEmpty || sockets.nextCheck <= now() { _ = turn(serving: unserved) }

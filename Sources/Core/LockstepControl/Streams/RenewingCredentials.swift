@@ -6,8 +6,10 @@ import Synchronization
 ///
 /// Changed files are read when they have stayed the same for one interval. If they are not valid together, as in the middle of
 /// a renewal, the former credentials stay in use.
-package final class RenewingCredentials: StreamCredentials {
-    package typealias Read = @Sendable () throws(LockstepError) -> any StreamCredentials
+@_spi(Services)
+public final class RenewingCredentials: StreamCredentials {
+    /// A function that reads the files and checks them.
+    public typealias Read = @Sendable () throws(LockstepError) -> any StreamCredentials
 
     private struct State {
         var credentials: any StreamCredentials
@@ -24,10 +26,8 @@ package final class RenewingCredentials: StreamCredentials {
     private let logger: Logger
     private let state: Mutex<State>
 
-    /// Reads the credentials.
-    ///
-    /// - Parameter read: Reads the files and checks them.
-    package init(_ paths: [String], logger: Logger, read: @escaping Read) throws(LockstepError) {
+    /// Reads the credentials from the files at `paths`.
+    public init(_ paths: [String], logger: Logger, read: @escaping Read) throws(LockstepError) {
         self.paths = paths
         self.read = read
         self.logger = logger
@@ -35,11 +35,13 @@ package final class RenewingCredentials: StreamCredentials {
         state = Mutex(State(credentials: try read(), used: versions, seen: versions))
     }
 
-    package var current: any StreamCredentials { state.withLock { $0.credentials } }
-    package var validUntil: Int { current.validUntil }
+    /// The credentials for a new connection.
+    public var current: any StreamCredentials { state.withLock { $0.credentials } }
+    /// The time from which peers refuse the current credentials, in seconds since 1970.
+    public var validUntil: Int { current.validUntil }
 
     /// Looks at the files once in each interval, until the credentials are released.
-    package func watch(every interval: Duration) {
+    public func watch(every interval: Duration) {
         Task { [weak self] in
             while await sleepUnlessCancelled(for: interval), let self {
                 // A file system may hang, so each look has a thread of its own, and looks do not pile up.

@@ -39,7 +39,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
 }
 
 /// The certificate and the key of a node, read and checked.
-package protocol StreamCredentials: Sendable {
+public protocol StreamCredentials: Sendable {
     /// The time from which peers refuse the credentials, in seconds since 1970.
     var validUntil: Int { get }
 
@@ -48,7 +48,12 @@ package protocol StreamCredentials: Sendable {
 }
 
 extension StreamCredentials {
-    package var current: any StreamCredentials { self }
+    /// The credentials themselves, for a type that is never renewed.
+    public var current: any StreamCredentials { self }
+
+    /// The time of ``validUntil`` as text for a log, in UTC.
+    @_spi(Services)
+    public var validUntilText: String { utcText(validUntil) }
 }
 
 /// An address at which a node listens.

@@ -54,8 +54,15 @@ extension Channel {
         ProgressWatch(self, limit).start()
     }
 
+    /// Closes a connection when it has made no progress for the usual time, even if only the peer's process does not read.
+    /// Call it on the channel's thread.
+    public func closeWhenStalled() {
+        let time = StreamLimits().long
+        enforce(StreamLimit(stalled: time, idle: time, waitsForReader: false))
+    }
+
     /// Sets the options that all connections between hosts have. Call it on the channel's thread.
-    package func setConnectionOptions() throws {
+    public func setConnectionOptions() throws {
         guard let options = syncOptions else { return }
         try options.setOption(.tcpOption(.tcp_nodelay), value: 1)
         try options.setOption(.socketOption(.so_keepalive), value: 1)

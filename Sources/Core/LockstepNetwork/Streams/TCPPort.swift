@@ -85,7 +85,7 @@ extension ServerBootstrap {
     /// Opens a port, and returns it with its address. Child processes inherit neither the port nor its connections.
     ///
     /// `accept` runs on the event loop of each new connection.
-    package func listen(at address: NodeAddress, accept: @escaping @Sendable (any Channel) throws -> Void) async throws
+    public func listen(at address: NodeAddress, accept: @escaping @Sendable (any Channel) throws -> Void) async throws
         -> (any Channel, NodeAddress)
     {
         let port = try await serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -16,7 +16,7 @@ final class Connection: ChannelInboundHandler {
         set { decoder.bytesMax = newValue }
     }
     var onClose: () -> Void = {}
-    private(set) var heardAt = now()
+    private(set) var heardAt = LocalClock.now
     private let channel: any Channel
     private let receive: (Frame, Connection) -> Void
     private let decoder: FrameDecoder
@@ -37,8 +37,7 @@ final class Connection: ChannelInboundHandler {
     static func prepare(_ channel: any Channel) throws {
         try channel.setConnectionOptions()
         // A peer that does not read may be a liar, and gets no more time than a silent peer.
-        let time = StreamLimits().long
-        channel.enforce(StreamLimit(stalled: time, idle: time, waitsForReader: false))
+        channel.closeWhenStalled()
     }
 
     /// True if much of what was sent has not been taken by the peer.
@@ -70,7 +69,7 @@ final class Connection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        heardAt = now()
+        heardAt = LocalClock.now
         do {
             try frames.process(buffer: unwrapInboundIn(data)) { bytes in
                 let frame: Frame = try WireReader.value(in: bytes)

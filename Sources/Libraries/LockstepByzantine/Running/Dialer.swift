@@ -44,7 +44,9 @@ final class Dialer {
 
     /// Tries the party's next address, unless there is a connection that works.
     func tend() {
-        if let connection = link?.connection, now() - connection.heardAt > Self.silenceMax { connection.close() }
+        if let connection = link?.connection, LocalClock.now - connection.heardAt > Self.silenceMax {
+            connection.close()
+        }
         guard link == nil, !isClosed, !exchange(&isDialing, with: true) else { return }
         let address = addresses[attempts % addresses.count]
         attempts += 1

@@ -145,7 +145,8 @@ final class Gateway {
     func takeNeeds(behind executed: UInt64) -> [PartyLog.Need] {
         exchange(&statuses, with: [:]).filter { dialers[$0.key]?.connection?.isCongested == false }.map {
             PartyLog.Need(
-                party: $0, status: $1, takesLarge: pacers[$0]?.allowsLarge(for: $1, behind: executed, at: now()) == true
+                party: $0, status: $1,
+                takesLarge: pacers[$0]?.allowsLarge(for: $1, behind: executed, at: LocalClock.now) == true
             )
         }
     }
@@ -157,7 +158,7 @@ final class Gateway {
     func send(_ round: PartyLog.Round) {
         send(round.outgoing, reachesParties: true)
         for case (let party?, let messages) in Dictionary(grouping: round.outgoing, by: \.party) {
-            pacers[party]?.noteSent(bytes: messages.map(\.message).bulk, at: now())
+            pacers[party]?.noteSent(bytes: messages.map(\.message).bulk, at: LocalClock.now)
         }
     }
 

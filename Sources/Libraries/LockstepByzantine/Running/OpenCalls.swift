@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import NIOCore
 import Synchronization
@@ -14,7 +13,7 @@ enum RequestNumbers {
                 throw ByzantineError(
                     .notSent, "The key has another request under way. Wait for its reply, or use another key.")
             }
-            state.last = max(state.last + 1, UInt64(clamping: lockstep_realtime_ns() / 1000))
+            state.last = max(state.last + 1, UInt64(clamping: Timestamp.present.nanoseconds / 1000))
             return state.last
         }
     }
@@ -32,7 +31,7 @@ final class OpenCalls {
         let frames: [[UInt8]]
         let deadline: Int64
         let promise: EventLoopPromise<[UInt8]?>
-        var sentAt = now()
+        var sentAt = LocalClock.now
         /// The time until the request is sent again.
         var pause: Int64 = 1_000_000_000
 
@@ -95,10 +94,10 @@ final class OpenCalls {
     private func tick() {
         for dialer in dialers { dialer.tend() }
         for (client, call) in calls {
-            if now() >= call.deadline {
+            if LocalClock.now >= call.deadline {
                 calls.removeValue(forKey: client)?.promise.fail(timeout(of: call))
-            } else if now() >= call.sentAt + call.pause {
-                calls[client]?.sentAt = now()
+            } else if LocalClock.now >= call.sentAt + call.pause {
+                calls[client]?.sentAt = LocalClock.now
                 calls[client]?.pause = min(2 * call.pause, Self.pauseMax)
                 for dialer in dialers where dialer.connection?.isCongested == false {
                     call.send(through: dialer)

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// A number that collective operations can carry: a standard integer, `Float16`, ``BFloat16``, `Float` or `Double`.
 ///

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// Elements in row-major order whose type is known only at run time, such as a tensor of another library.
 ///

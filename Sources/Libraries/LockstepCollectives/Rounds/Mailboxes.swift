@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// The participants of this process, each with the shares and the decision that have come for it.
@@ -15,9 +15,9 @@ final class Mailboxes: Sendable {
         var receipt: Receipt?
         /// True if the participant has been woken since it last looked.
         var isRung = false
-        var waiter: PendingReply?
+        var waiter: Promise<Void>?
 
-        mutating func ring() -> PendingReply? {
+        mutating func ring() -> Promise<Void>? {
             isRung = waiter == nil
             return waiter.take()
         }
@@ -52,7 +52,7 @@ final class Mailboxes: Sendable {
     /// Gives a decision to the participants of this process that remain in the team.
     func put(_ decision: Decision) {
         let waiters = state.withLock { state in
-            decision.roster.compactMap { entry -> PendingReply? in
+            decision.roster.compactMap { entry -> Promise<Void>? in
                 guard let index = state.mailboxes.index(forKey: entry.participant.id) else { return nil }
                 let shares = exchange(&state.mailboxes.values[index].shares, with: [])
                 state.mailboxes.values[index].receipt = Receipt(decision: decision, shares: shares)
@@ -79,16 +79,16 @@ final class Mailboxes: Sendable {
 
     /// Waits for the next receipt of a participant. Returns nil if it should ask a member instead.
     nonisolated(nonsending) func next(for id: UInt64) async throws -> Receipt? {
-        let waiter = state.withLock { state -> PendingReply? in
+        let waiter = state.withLock { state -> Promise<Void>? in
             guard let index = state.mailboxes.index(forKey: id), state.mailboxes.values[index].receipt == nil,
                 !exchange(&state.mailboxes.values[index].isRung, with: false)
             else { return nil }
             state.alarm.set(
-                by: coarseDeadline(after: Self.checkInterval.nanoseconds), { [weak self] in self?.wakeWaiters() })
-            state.mailboxes.values[index].waiter = PendingReply(onCancel: .ends)
+                by: LocalClock.coarseDeadline(after: Self.checkInterval), { [weak self] in self?.wakeWaiters() })
+            state.mailboxes.values[index].waiter = Promise()
             return state.mailboxes.values[index].waiter
         }
-        try await waiter?.value(as: Void.self)
+        try await waiter?.value()
         return state.withLock { $0.mailboxes[id]?.receipt.take() }
     }
 }

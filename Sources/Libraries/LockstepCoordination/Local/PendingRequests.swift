@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// The requests of this process that wait for their turn. The first request starts a reader of the coordinator's
@@ -10,7 +10,7 @@ final class PendingRequests: Sendable {
     private let coordinator: Coordinator.Handle
     private let executor: (any TaskExecutor)?
     private let whenOut: @Sendable () -> Void
-    private let client = randomNumber()
+    private let client = localRandomNumber()
     private let state = Mutex(State())
 
     fileprivate struct State {
@@ -137,7 +137,7 @@ final class PendingRequests: Sendable {
         case .gone: end([ticket]) { _ in .failure(LockstepError.missed(key)) }
         case nil:
             // If no answer can come any more, the reader of the changes ends all requests. Nothing cancels this task or its pause.
-            try? await sleep(for: Coordination.retryPause)
+            try? await LocalClock.sleep(for: Coordination.retryPause)
             state.withLock { if $0.turns[ticket.number] != nil { $0.inDoubt.insert(ticket.number) } }
         }
     }

@@ -82,14 +82,16 @@ final class Scopes: Sendable {
 
     /// Returns when another process may hold the tickets of this one.
     func waitUntilLost() async throws {
-        while case let left = holdTimeout - timeSinceLeaseExpired(), left > .zero { try await sleep(for: left) }
+        while case let left = holdTimeout - timeSinceLeaseExpired(), left > .zero {
+            try await LocalClock.sleep(for: left)
+        }
     }
 
     /// Checks that this process is in touch with the cluster, while any body runs.
     private func watch() async throws {
         while !state.withLock({ $0.stopsWatching() }) {
             let left = holdTimeout - timeSinceLeaseExpired()
-            if left > .zero { try await sleep(for: left) } else { cancelAll() }
+            if left > .zero { try await LocalClock.sleep(for: left) } else { cancelAll() }
         }
     }
 
@@ -101,7 +103,7 @@ final class Scopes: Sendable {
         var waited = Duration.zero
         while waited < holdTimeout, state.withLock({ $0.runningCount > 0 }) {
             // Only a cancellation ends the pause early, and the node should then leave sooner.
-            try? await sleep(for: pause)
+            try? await LocalClock.sleep(for: pause)
             waited += pause
         }
     }

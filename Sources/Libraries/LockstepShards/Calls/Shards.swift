@@ -37,12 +37,12 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 
     /// The shard of each slot, as runs of consecutive slots in ascending order. During a resize some slots may have moved on already.
-    package var layout: [(slots: Range<Int>, shard: Int)] {
+    public var layout: [(slots: Range<Int>, shard: Int)] {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().layout.runs } }
     }
 
     /// The number of shards that have a group. It includes the shards that a resize has emptied.
-    package var groupCount: Int {
+    public var groupCount: Int {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
     }
 

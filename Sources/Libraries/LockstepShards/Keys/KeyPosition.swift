@@ -4,7 +4,7 @@
 /// names a position in ``Keyed(by:)`` may use all keys at that position.
 public struct KeyPosition: ShardKey, RawRepresentable, Comparable {
     /// The number of slots.
-    package static var slotCount: Int { Slot.count }
+    public static var slotCount: Int { Slot.count }
 
     /// The slot in the upper 14 bits, and the hash in the other bits.
     public let rawValue: UInt64
@@ -16,7 +16,7 @@ public struct KeyPosition: ShardKey, RawRepresentable, Comparable {
     public init(ofKeyBytes bytes: UnsafeRawBufferPointer) { rawValue = Slot.digest(of: bytes) }
 
     /// Creates the first position of a slot, which must be below ``slotCount``.
-    package init(firstIn slot: Int) { rawValue = Slot.digests(in: slot..<slot + 1).lowerBound }
+    public init(firstIn slot: Int) { rawValue = Slot.digests(in: slot..<slot + 1).lowerBound }
 
     /// The slot, from 0 to 16,383.
     public var slot: Int { Slot.of(digest: rawValue) }

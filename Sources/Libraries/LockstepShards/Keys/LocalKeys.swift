@@ -6,13 +6,13 @@ public struct LocalKeys {
     public let containsAll: Bool
 
     /// The index of the shard; 0 if the actor has no shards.
-    package var shardIndex: Int { shard.place?.index ?? 0 }
+    public var shardIndex: Int { shard.place?.index ?? 0 }
 
     /// Returns whether the shard can use the keys at a position.
     public func contains(_ position: KeyPosition) -> Bool { containsAll || shard.scope.permits(position.rawValue) }
 
     /// Returns the consecutive slots, from `slot` on, in which the shard can use all keys. The range may be empty.
-    package func slots(from slot: Int) -> Range<Int> {
+    public func slots(from slot: Int) -> Range<Int> {
         let rest = slot..<Slot.count
         return containsAll ? rest : rest.prefix(while: shard.isLocal)
     }
@@ -45,7 +45,8 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
 
     /// Returns false if the running method's changes will be undone, because the entries that it has borrowed cannot travel back.
     /// Effects are not undone, so a method asks before it announces its changes.
-    package func canReturnBorrowedEntries() -> Bool {
+    @_spi(Services)
+    public func canReturnBorrowedEntries() -> Bool {
         for loan in Sharded.shardOf(self).borrowed {
             var copy = KeyedMapVisit(.copy, keys: loan.keys)
             Sharded.visitMaps(self, &copy)

@@ -105,16 +105,16 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
                 if case .ended(let error) = state.phase { throw error }
                 return nil
             }
-            if news != nil || now() >= deadline { return news }
+            if news != nil || LocalClock.now >= deadline { return news }
             mustSleep = true
         }
     }
 
     private func sleepUntilReadable(deadline: Int64) {
-        let nanoseconds = deadline - min(deadline, now())
+        let nanoseconds = deadline - min(deadline, LocalClock.now)
         guard nanoseconds > 0 else { return }
         let milliseconds = min(nanoseconds / 1_000_000 + 1, Self.sleepMillisecondsMax)
-        var entry = pollfd(reading: descriptor)
+        var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         poll(&entry, 1, Int32(milliseconds))
     }
 
@@ -155,7 +155,7 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
             } else {
                 end(&state, with: LockstepError(.clientClosed, "The client is closed. Connect a new client."))
             }
-            state.role.tick(at: now(), problem: state.problem)
+            state.role.tick(at: LocalClock.now, problem: state.problem)
             flush(&state)
         }
     }
@@ -218,7 +218,7 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
             connect(&state)
         default:
             state.problem = nil
-            state.role.receive(packet, at: now())
+            state.role.receive(packet, at: LocalClock.now)
         }
     }
 
@@ -227,7 +227,7 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
         let packets = exchange(&state.role.outbox, with: [])
         if let peer = state.peer {
             for packet in packets { state.links.send(packet, to: peer) }
-            while state.links.hasSentAll(to: peer), let packet = state.role.takeDeferredPacket(at: now()) {
+            while state.links.hasSentAll(to: peer), let packet = state.role.takeDeferredPacket(at: LocalClock.now) {
                 state.links.send(packet, to: peer)
             }
         }

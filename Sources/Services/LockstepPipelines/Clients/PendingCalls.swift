@@ -1,11 +1,11 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// The tasks that wait for a ``Caller``, and the thread that gives them their answers.
 final class PendingCalls: Sendable {
     private struct State {
         /// The waiting tasks, by the numbers of their requests.
-        var replies: [UInt64: PendingReply] = [:]
+        var replies: [UInt64: Promise<Value>] = [:]
         var lastRequest: UInt64 = 0
         /// The error with which the caller has ended; nil while it runs.
         var end: (any Error)?
@@ -21,7 +21,7 @@ final class PendingCalls: Sendable {
 
     init(_ caller: Caller) throws {
         self.caller = caller
-        _ = try BlockingThread(name: "lockstep-answer") { [table] in
+        _ = try ServiceThread(name: "lockstep-answer") { [table] in
             do {
                 while let answers = try caller.answers(until: .max) {
                     let replies = table.state.withLock { state in answers.map { state.replies[$0.request] } }
@@ -40,7 +40,7 @@ final class PendingCalls: Sendable {
     deinit { caller.close() }
 
     func answer(to argument: Value, timeout: Duration?) async throws -> Value {
-        let reply = PendingReply(onCancel: .ends)
+        let reply = Promise<Value>()
         let request = try table.state.withLock { state in
             if let error = state.end { throw error }
             state.lastRequest += 1

@@ -40,7 +40,7 @@ final class ResultFetcher: Sendable {
             // The error does not matter: the worker reports a value that it has not fetched as lost, and the request begins again.
             if state.links == nil { state.links = try? Links(Channels(credentials)) }
             guard let links = state.links else { return values }
-            state.timedOutAt = state.timedOutAt.filter { $0.value > now() - Self.backoffNanoseconds }
+            state.timedOutAt = state.timedOutAt.filter { $0.value > LocalClock.now - Self.backoffNanoseconds }
             var values = values
             Self.fetch(wanted, into: &values, over: links, &state)
             return values
@@ -67,7 +67,7 @@ final class ResultFetcher: Sendable {
             if connected != nil { sendRequest(to: peer) }
         }
 
-        var nextTick = now() + Pace.tickNanoseconds
+        var nextTick = LocalClock.now + Pace.tickNanoseconds
         while !awaited.isEmpty {
             for (peer, event) in links.takeEvents(waitingUntil: nextTick) {
                 switch event {
@@ -81,12 +81,12 @@ final class ResultFetcher: Sendable {
                     for (entry, value) in zip(entries, packet.values) { values[entry.index] = value }
                 }
             }
-            guard now() >= nextTick else { continue }
-            nextTick = now() + Pace.tickNanoseconds
+            guard LocalClock.now >= nextTick else { continue }
+            nextTick = LocalClock.now + Pace.tickNanoseconds
             let silentPeers = links.tick(
                 silentTicksMax: { awaited[$0] == nil ? .max : Pace.silentTicksMax }, pings: { _ in false })
             for peer in silentPeers {
-                if let server = awaited[peer] { state.timedOutAt[server] = now() }
+                if let server = awaited[peer] { state.timedOutAt[server] = LocalClock.now }
             }
         }
     }

@@ -18,8 +18,8 @@ final class DispatcherLoop {
     private let board: Group<PipelineBoard>
     private let reporter: Reporter
     private let dispatcher: Dispatcher
-    private var tickedAt = now()
-    private var reportedAt = now()
+    private var tickedAt = LocalClock.now
+    private var reportedAt = LocalClock.now
 
     /// Starts the loop on a thread of its own.
     static func start(on node: Node, _ board: PipelineBoard.Handle) throws -> LinkThread {
@@ -46,7 +46,7 @@ final class DispatcherLoop {
     private func turn() {
         let nextTick = tickedAt + Pace.tickNanoseconds * (dispatcher.connected.isEmpty ? Self.idleTicks : 1)
         let events = links.takeEvents(waitingUntil: min(dispatcher.deadline, nextTick))
-        let time = now()
+        let time = LocalClock.now
         for (peer, event) in events {
             switch event {
             case .packet(let packet): receive(packet, from: peer, at: time)

@@ -74,7 +74,7 @@ enum BufferPool {
                 return SharedBuffer(file.descriptor, count: count)
             }
             lent.withLock { lent in
-                lent.append((file, now()))
+                lent.append((file, LocalClock.now))
                 while lent.count > filesMax || lent.reduce(0, { $0 + $1.file.reserved }) > bytesMax {
                     lent.removeFirst()
                 }
@@ -84,5 +84,5 @@ enum BufferPool {
     }
 
     /// Gives up the files that have not been written for some seconds. Their readers keep them as long as they need them.
-    static func trim() { lent.withLock { $0.removeAll { $0.time < now() - idleNanosecondsMax } } }
+    static func trim() { lent.withLock { $0.removeAll { $0.time < LocalClock.now - idleNanosecondsMax } } }
 }

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import Synchronization
 
 /// A thread that serves some links for as long as this object lives.
@@ -7,12 +7,12 @@ final class LinkThread: Sendable {
 
     private let isStopped = Flag()
     private let wake: PollWake
-    private let thread: BlockingThread
+    private let thread: ServiceThread
 
     /// - Parameter turn: Waits for events, and handles them. `wake` must end its wait.
     init(_ name: String, waking wake: PollWake, turn: @escaping @Sendable () -> Void) throws {
         self.wake = wake
-        thread = try BlockingThread(name: name) { [isStopped] in
+        thread = try ServiceThread(name: name) { [isStopped] in
             while !isStopped.isSet.load(ordering: .relaxed) { turn() }
         }
     }

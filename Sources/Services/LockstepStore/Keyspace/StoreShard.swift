@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 ///

@@ -3,7 +3,7 @@ import LockstepProtocol
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(Services) @testable import Lockstep
 @testable import LockstepControl
 @testable import LockstepSimulation
 

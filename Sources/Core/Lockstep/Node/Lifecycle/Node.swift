@@ -211,12 +211,13 @@ public final class Node: Sendable {
     }
 
     /// Lets a worker end its work before this node begins to leave.
-    package func beforeLeaving(waitFor worker: any LeaveAware) { lifecycle.nodeLocals.add(worker) }
+    public func beforeLeaving(waitFor worker: any LeaveAware) { lifecycle.nodeLocals.add(worker) }
 
-    package var logger: Logger { lifecycle.incarnation.logger }
+    /// The node's logger, for messages that belong in the node's own log.
+    public var logger: Logger { lifecycle.incarnation.logger }
 
-    /// True once the node has left its cluster for good.
-    package var hasLeft: Bool { membership.feed.hasEnded }
+    /// True once the node has left its cluster for good. A task that retries should end then.
+    public var hasLeft: Bool { membership.feed.hasEnded }
 
     /// The durable groups that have begun, as far as the data directory or the cluster shows them. It needs no call of any group.
     package var begunDurableGroups: Set<String> {
@@ -229,8 +230,10 @@ public final class Node: Sendable {
         return names
     }
 
-    /// Begins to accept channels for this node's present incarnation. One module of a node may do so.
-    package func acceptChannels() throws -> sending Channels {
+    /// Begins to accept channels for this node's present incarnation.
+    ///
+    /// A node has one listener for channels, so only one service of a node may call this. The pipelines do.
+    public func acceptChannels() throws -> sending Channels {
         let incarnation = lifecycle.incarnation
         let configuration = configuration
         let credentials = ChannelCredentials(

@@ -1,7 +1,9 @@
 import Synchronization
 
-/// A node-local value that has to end work before the node leaves its cluster.
-package protocol LeaveAware: Sendable {
+/// A worker that must end its work before its node leaves the cluster, such as a server that still owes replies.
+///
+/// The node finds a value of ``Node/nodeLocal(_:)`` by itself. Pass any other worker to ``Node/beforeLeaving(waitFor:)``.
+public protocol LeaveAware: Sendable {
     /// Returns when the node may leave, after a bounded time.
     func prepareToLeave() async
 }

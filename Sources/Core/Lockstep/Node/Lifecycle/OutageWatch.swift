@@ -1,7 +1,8 @@
 import LockstepProtocol
 
 /// Tells a server for clients when its node stops serving for longer than a failover takes, and when the node serves again.
-package struct OutageWatch: Sendable {
+@_spi(Services)
+public struct OutageWatch: Sendable {
     private static let interval = Duration.milliseconds(250)
     /// The age of an expired lease from which the node counts as cut off. Each view change interrupts the lease for a moment.
     private static let leaseAgeMax = Duration.milliseconds(500)
@@ -11,7 +12,7 @@ package struct OutageWatch: Sendable {
     private var loaded: UInt64
 
     /// Begins to watch a node that has the state of its groups.
-    package init(_ node: Node) {
+    public init(_ node: Node) {
         self.node = node
         loaded = node.membership.me.incarnation
     }
@@ -20,7 +21,7 @@ package struct OutageWatch: Sendable {
     private var timeout: Duration { .seconds(5) + node.configuration.failureTimeout.clamped * 5 }
 
     /// Waits until clients should use another node, and returns the reason. Throws only `CancellationError`.
-    package mutating func waitForOutage() async throws -> String {
+    public mutating func waitForOutage() async throws -> String {
         // The intervals are added up, so that a pause of the whole process does not count.
         var waited = Duration.zero
         while true {
@@ -35,7 +36,7 @@ package struct OutageWatch: Sendable {
     }
 
     /// Waits until the node serves again, and returns false if it never will. Throws only `CancellationError`.
-    package mutating func waitForReturn() async throws -> Bool {
+    public mutating func waitForReturn() async throws -> Bool {
         while await obstacle() != nil {
             if node.hasEnded || node.hasLeft { return false }
             try await sleep(for: Self.interval / 5)
@@ -44,7 +45,7 @@ package struct OutageWatch: Sendable {
     }
 
     /// Keeps the node from being ready while one of its ports is closed.
-    package func notePort(_ address: NodeAddress, isClosed: Bool) {
+    public func notePort(_ address: NodeAddress, isClosed: Bool) {
         node.lifecycle.monitor.notePort(address, isClosed: isClosed)
     }
 

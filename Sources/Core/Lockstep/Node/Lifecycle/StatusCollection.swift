@@ -56,7 +56,8 @@ extension GroupRegistry {
 }
 
 /// Returns the result of `body`, or nil if it takes longer than `time`; `body` then keeps running.
-package func within<Value: Sendable>(
+@_spi(Services)
+public func within<Value: Sendable>(
     _ time: Duration, _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value? {
     let reply = PendingReply(onCancel: .ends)

@@ -18,7 +18,8 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     var group: Group<Replica>?
 
     /// A sequence of these changes that ends with an error as soon as the node is excluded.
-    package var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
+    @_spi(Services)
+    public var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
 
     /// Returns an iterator that starts at the beginning of the sequence.
     public func makeAsyncIterator() -> Iterator {

@@ -23,7 +23,8 @@ extension Group {
     /// Returns a blob of which each replica may read only its share.
     ///
     /// - Parameter shares: The offsets that each member reads, by incarnation; nil for all offsets. Other bytes need not travel.
-    package func makeBlob(
+    @_spi(Services)
+    public func makeBlob(
         count: Int, shares: @autoclosure () -> [UInt64: Range<Int>]?,
         _ fill: (UnsafeMutableRawBufferPointer) throws -> Void
     ) throws -> Blob {

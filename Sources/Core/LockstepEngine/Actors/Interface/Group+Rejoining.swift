@@ -1,16 +1,19 @@
 // Lets long waits and sequences go on when their node is excluded, and joins again.
 extension Group {
     /// The pause before a wait that was interrupted tries again.
-    package static var interruptionPause: Duration { .milliseconds(25) }
+    @_spi(Services)
+    public static var interruptionPause: Duration { .milliseconds(25) }
 
     /// True on a member that would join again after an exclusion.
-    package var mayRejoin: Bool {
+    @_spi(Services)
+    public var mayRejoin: Bool {
         guard case .member(let channel) = way else { return false }
         return channel.registry.mayRejoin()
     }
 
     /// Returns true if an error says only that this member is excluded or out of touch, and the member will come back by itself.
-    package func isInterruption(_ error: any Error) -> Bool {
+    @_spi(Services)
+    public func isInterruption(_ error: any Error) -> Bool {
         guard case .member(let channel) = way, mayRejoin, let error = error as? LockstepError else { return false }
         return switch error.code {
         case .notReplica: false
@@ -21,14 +24,20 @@ extension Group {
     }
 
     /// Returns an error that no longer counts as transient if this member has left since the error was made.
-    package func settled(_ error: any Error) -> any Error {
+    @_spi(Services)
+    public func settled(_ error: any Error) -> any Error {
         guard hasLeft, var error = error as? LockstepError else { return error }
         error.isFinal = true
         return error
     }
 
-    /// Runs `body`, and runs it again after each interruption until `deadline`. So `body` must be safe to run twice.
-    package nonisolated(nonsending) func outlivingInterruptions<Value>(
+    /// Runs `body`, and runs it again while it fails only because this member is excluded or out of touch, and will rejoin.
+    ///
+    /// - Parameters:
+    ///   - deadline: The reading of `LocalClock` after which no further attempt begins.
+    ///   - body: A call that is safe to run twice, such as a query.
+    /// - Throws: Any other error of `body`, or its last error after the deadline.
+    public nonisolated(nonsending) func outlivingInterruptions<Value>(
         until deadline: Int64 = .max, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
         while true {

@@ -35,8 +35,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
-    /// The time limit of the node's or the client's calls.
-    package var usualTimeout: Duration {
+    /// The time limit of the node's or the client's calls: the `callTimeout` of its configuration.
+    public var usualTimeout: Duration {
         switch way {
         case .member(let channel): channel.timeout
         case .client(let client): client.callTimeout
@@ -53,13 +53,13 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     }
 
     /// The node's logger; nil in a client.
-    package var logger: Logger? { memberChannel?.registry.logger }
+    public var logger: Logger? { memberChannel?.registry.logger }
 
     /// The present incarnation of this member; nil in a client.
-    package var incarnation: UInt64? { memberChannel?.current.registry.view.me.incarnation }
+    public var incarnation: UInt64? { memberChannel?.current.registry.view.me.incarnation }
 
     /// The name of this node or client.
-    package var processName: String {
+    public var processName: String {
         switch way {
         case .member(let channel): channel.registry.view.me.name
         case .client(let client): client.clientName
@@ -68,7 +68,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     }
 
     /// The time with which this member would stamp an update now; in a client, the time of its host.
-    package var presentTime: Timestamp {
+    public var presentTime: Timestamp {
         guard case .member(let channel) = way else { return .present }
         return Timestamp(nanoseconds: channel.current.clock.nanoseconds)
     }
@@ -77,11 +77,12 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     ///
     /// The code of an error cannot tell that: a node also leaves with `storageFailed` or `excluded`, and a relayed call can bring the
     /// error of another member.
-    package var hasLeft: Bool { memberChannel?.registry.hasLeft() ?? false }
+    public var hasLeft: Bool { memberChannel?.registry.hasLeft() ?? false }
 
     /// Ends a client's session locally at once, even if no member can be reached. The group ends it when it has not
     /// heard from the client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.
-    package func abandonSession() {
+    @_spi(Services)
+    public func abandonSession() {
         if case .client(let client) = way { client.abandon() }
     }
 

@@ -1,5 +1,5 @@
-/// A real or simulated node, as seen by a program that hosts groups.
-package protocol GroupHost: Sendable {
+/// A place at which a library hosts its groups: a `Node`, or a member of one of Lockstep's simulations.
+public protocol GroupHost: Sendable {
     /// Makes the replica of a group: see ``Node/host(_:placement:options:_:)``.
     func host<Replica: ReplicatedActor>(
         _ group: GroupID, placement: ReplicaPlacement, options: GroupOptions,

@@ -1,5 +1,5 @@
-/// A replicated actor of another module whose locks the monitoring port shows.
-package protocol LockReporting: ReplicatedActor {
+/// A replicated actor whose locks the monitoring port shows.
+public protocol LockReporting: ReplicatedActor {
     /// Returns the held locks, with their owners named as in a list of members.
     func locks(among members: [View.Member]) -> [LockStatus]
 }

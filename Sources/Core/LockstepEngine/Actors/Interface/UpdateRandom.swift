@@ -5,7 +5,8 @@ public struct UpdateRandom: RandomNumberGenerator, Sendable {
     // SplitMix64: Steele, Lea and Flood, Fast Splittable Pseudorandom Number Generators, 2014.
     private var state: UInt64
 
-    package init(seed: UInt64) { state = seed }
+    /// Creates a generator that returns the same numbers in every process for one seed.
+    public init(seed: UInt64) { state = seed }
 
     /// The next 64 bits.
     public mutating func next() -> UInt64 {

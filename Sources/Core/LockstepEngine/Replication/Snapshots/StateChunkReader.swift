@@ -1,3 +1,5 @@
+@_spi(Services) import LockstepBase
+
 /// Reads a state from chunks, and waits for chunks that have not arrived.
 struct StateChunkReader {
     private let incoming: IncomingState

@@ -1,6 +1,6 @@
 import ArgumentParser
 import CLockstep
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// One member of a measurement, started by `lockstep-lab perf transfer`: the first has a state, and the second comes to it
 /// again and again.

@@ -20,6 +20,10 @@ distributed actor ForeignNames {
         // expected-error @-1 {{'now' tells another time on every replica; use 'context.now', the time of the update}}
         _ = ContinuousClock.now
         // expected-error @-1 {{'ContinuousClock' tells another time on every replica; use 'context.now', the time of the update}}
+        _ = LocalClock.now
+        // expected-error @-1 {{'LocalClock' tells another time on every replica; use 'context.now', the time of the update}}
+        _ = Timestamp.present
+        // expected-error @-1 {{'Timestamp' tells another time on every replica; use 'context.now', the time of the update}}
         _ = SuspendingClock().now
         // expected-error @-1 {{'SuspendingClock' tells another time on every replica; use 'context.now', the time of the update}}
         _ = DispatchTime.now()

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@_spi(Services) @testable import LockstepControl
 @testable import LockstepNetwork
 
 @Suite("Renewed certificates", .timeLimit(.minutes(1)))
