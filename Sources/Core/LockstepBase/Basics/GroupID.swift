@@ -28,6 +28,10 @@ public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, 
                 "The group name \"\(name)\" has the reserved prefix \"lockstep.\". Choose another name."
             )
         }
+        // A mirror marks the logs that it is still loading with this prefix.
+        guard name.utf8.first != UInt8(ascii: "\n") else {
+            throw LockstepError(.invalidConfiguration, "A group's name begins with a line break. Choose another name.")
+        }
         guard (1...128).contains(name.utf8.count) else {
             throw LockstepError(
                 .invalidConfiguration,

@@ -79,6 +79,7 @@ extension Follower {
 
     /// Returns true if no entries of any other member have arrived since a poll was sent.
     private func isOnlySender(_ member: MemberConnection, since poll: PollHistory.Poll) -> Bool {
+        guard lastRoundWithEntriesOfDisconnected < poll.round else { return false }
         let others = members.values.filter { $0 !== member }
         return others.allSatisfy { $0.lastRoundWithEntries < poll.round }
     }

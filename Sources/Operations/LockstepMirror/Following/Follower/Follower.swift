@@ -61,6 +61,8 @@ final class Follower {
     /// The number of the last poll that can give no further probe: either the poll has given a probe already, or it was
     /// sent before the follower learned of a group's deletion.
     var lastProbedRound: UInt64 = 0
+    /// The number of the poll that was the latest when entries last arrived from a member that has disconnected since.
+    private(set) var lastRoundWithEntriesOfDisconnected: UInt64 = 0
     var lagMeter = LagMeter()
 
     // MARK: The work that is due
@@ -151,6 +153,7 @@ final class Follower {
 
     private func handleDisconnection(of member: MemberConnection) {
         member.leaseLink?.close()
+        lastRoundWithEntriesOfDisconnected = max(lastRoundWithEntriesOfDisconnected, member.lastRoundWithEntries)
         // A member that has answered the request to end is kept, because the promotion still needs that answer.
         if member.supersedeAnswer == nil { members[member.incarnation] = nil }
 

@@ -180,10 +180,10 @@ struct BadInputTests {
                 _ = try await nodes[0].host("") { Ledger(actorSystem: $0) }
             }
             #expect(names == .invalidConfiguration)
-            let reserved = await code {
-                _ = try await nodes[0].host("lockstep.catalogue") { Ledger(actorSystem: $0) }
+            for name: GroupID in ["lockstep.catalogue", "\nledger"] {
+                let reserved = await code { _ = try await nodes[0].host(name) { Ledger(actorSystem: $0) } }
+                #expect(reserved == .invalidConfiguration)
             }
-            #expect(reserved == .invalidConfiguration)
         }
     }
 
