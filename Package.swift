@@ -210,8 +210,8 @@ let package = Package(
         .swift(
             "Core/LockstepEngine",
             [
-                "CLockstep", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros", "LockstepProtocol",
-                .coreMetrics, .deque, .heap, .instrumentation, .logging,
+                "CLockstep", "LockstepBase", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros",
+                "LockstepProtocol", .coreMetrics, .deque, .heap, .instrumentation, .logging,
             ], isSimulated: true),
         .swift(
             "Core/LockstepControl",
@@ -233,8 +233,7 @@ let package = Package(
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift(
-            "Libraries/LockstepByzantine",
-            ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
+            "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),

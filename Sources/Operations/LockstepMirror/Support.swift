@@ -1,6 +1,6 @@
-import LockstepNetwork
 import Lockstep
 import LockstepLog
+import LockstepNetwork
 import Logging
 import Synchronization
 

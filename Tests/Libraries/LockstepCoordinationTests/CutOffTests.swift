@@ -3,8 +3,8 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepControl
-@testable import LockstepEngine
 @testable import LockstepCoordination
+@testable import LockstepEngine
 
 @Suite("Locks of a member that is cut off", .timeLimit(.minutes(2)))
 struct CutOffTests {

@@ -1,5 +1,5 @@
-import LockstepNetwork
 import Lockstep
+import LockstepNetwork
 import Logging
 import Synchronization
 

@@ -1,9 +1,9 @@
-import LockstepMonitoring
 import ArgumentParser
 import Dispatch
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepMonitoring
 import LockstepTesting
 
 /// The use of the members' monitoring ports during a measurement.
