@@ -569,11 +569,13 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     // MARK: - Invariants
 
-    /// Returns a sentence for each broken invariant. The query goes through the whole state, so only tests call it.
-    @Query distributed func checkInvariants() -> [String] {
-        FileTreeInvariants(
-            inodes: inodes, links: links, listings: listings, blocks: blocks, openFiles: openFiles, locks: locks,
-            orphans: orphans, usedBytes: usedBytes, orphanBytes: orphanBytes
-        ).violations()
-    }
+    #if DEBUG
+        /// Returns a sentence for each broken invariant. The query goes through the whole state, so a release build does not offer it to clients.
+        @Query distributed func checkInvariants() -> [String] {
+            FileTreeInvariants(
+                inodes: inodes, links: links, listings: listings, blocks: blocks, openFiles: openFiles, locks: locks,
+                orphans: orphans, usedBytes: usedBytes, orphanBytes: orphanBytes
+            ).violations()
+        }
+    #endif
 }

@@ -182,7 +182,8 @@ final class Session {
         request.output.errorCode(refusal)
         request.output.errorMessage(refusal)
         request.output.bytes([])  // auth_bytes
-        if request.version >= 1 { request.output.int64(0) }  // session_lifetime_ms, which says that the login never expires
+        // A lifetime of 0 says that the login never expires.
+        if request.version >= 1 { request.output.int64(0) }  // session_lifetime_ms
         return refusal == nil
     }
 

@@ -683,11 +683,13 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     // MARK: - Invariants
 
-    /// Returns a sentence for each broken invariant. The query goes through the whole state, so only tests call it.
-    @Query distributed func checkInvariants() -> [String] {
-        StreamLogInvariants(
-            streams: streams, partitions: partitions, batches: batches, producers: producers, groups: groups,
-            positions: positions, actors: actors, lastCalls: lastCalls, followers: followers, lastStream: lastStream
-        ).violations()
-    }
+    #if DEBUG
+        /// Returns a sentence for each broken invariant. The query goes through the whole state, so a release build does not offer it to clients.
+        @Query distributed func checkInvariants() -> [String] {
+            StreamLogInvariants(
+                streams: streams, partitions: partitions, batches: batches, producers: producers, groups: groups,
+                positions: positions, actors: actors, lastCalls: lastCalls, followers: followers, lastStream: lastStream
+            ).violations()
+        }
+    #endif
 }
