@@ -1,6 +1,7 @@
 import Crypto
 import FoundationEssentials
 import LockstepCluster
+import SwiftASN1
 import X509
 
 /// Signs the certificates of a cluster's nodes. Times are in seconds since 1970.
@@ -8,6 +9,8 @@ package struct CertificateAuthority: Sendable {
     static let commonName = "Lockstep authority"
 
     private let certificate: Certificate
+    /// The text of `authority.pem`, which nodes trust. After ``certificate`` it may have a root, or a former authority.
+    private let trustedText: String
     private let key: Certificate.PrivateKey
 
     /// Creates an authority with a new key.
@@ -26,6 +29,7 @@ package struct CertificateAuthority: Sendable {
                 version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: key.publicKey,
                 notValidBefore: Date(seconds: valid.lowerBound), notValidAfter: Date(seconds: valid.upperBound),
                 issuer: name, subject: name, extensions: extensions, issuerPrivateKey: key)
+            trustedText = try certificate.serializeAsPEM().pemString + "\n"
         } catch {
             throw CertificateProblem("No authority can be made for \"\(cluster)\": \(error).")
         }
@@ -51,6 +55,7 @@ package struct CertificateAuthority: Sendable {
                 """)
         }
         certificate = try certificateFile.readCertificate()
+        trustedText = try certificateFile.read()
         key = try keyFile.readKey()
         guard key.publicKey == certificate.publicKey else {
             throw CertificateProblem("\(keyFile.path) is not the key of \(certificateFile.path).")
@@ -61,7 +66,7 @@ package struct CertificateAuthority: Sendable {
     package func write(to folder: String) throws(CertificateProblem) {
         try CredentialFile.makeFolder(folder)
         try Self.keyFile(in: folder).write(key)
-        try Self.certificateFile(in: folder).write(certificate)
+        try Self.certificateFile(in: folder).write(trustedText)
     }
 
     /// The cluster that the authority was made for; nil if another tool has made it.
@@ -86,7 +91,7 @@ package struct CertificateAuthority: Sendable {
         try CredentialFile.makeFolder(folder)
         try CredentialFile(files.key).write(key)
         try CredentialFile(files.certificate).write(certificate)
-        try CredentialFile(files.authority).write(self.certificate)
+        try CredentialFile(files.authority).write(trustedText)
     }
 
     /// Issues a new certificate for the key in a node's folder.
@@ -97,8 +102,8 @@ package struct CertificateAuthority: Sendable {
         try CredentialFile(files.certificate).write(certificate, isReplacing: true)
         // While the authority changes, the file has both authorities, and must keep them.
         let authorities = CredentialFile(files.authority)
-        if authorities.exists, try authorities.contains(self.certificate) { return }
-        try authorities.write(self.certificate, isReplacing: true)
+        if authorities.exists, try authorities.contains(trustedText) { return }
+        try authorities.write(trustedText, isReplacing: true)
     }
 
     private func sign(

@@ -32,9 +32,9 @@ extension CredentialFile {
         return key
     }
 
-    /// Returns true if a certificate is among those of the file, whatever else the file holds.
-    func contains(_ certificate: Certificate) throws(CertificateProblem) -> Bool {
-        let wanted = try pemText(of: certificate.serializeAsPEM).filter { !$0.isWhitespace }
+    /// Returns true if some certificates in PEM are among those of the file, whatever else the file holds.
+    func contains(_ certificates: String) throws(CertificateProblem) -> Bool {
+        let wanted = certificates.filter { !$0.isWhitespace }
         return try read().filter { !$0.isWhitespace }.contains(wanted)
     }
 

@@ -62,6 +62,20 @@
             #expect(try copied == CredentialFile("\(folder)/authority.pem").read())
         }
 
+        @Test("A new node trusts all certificates of its authority's file")
+        func wholeBundleIsCopied() throws {
+            let folder = try copy("libcrypto")
+            let term = CertificateTerm.range(days: 60)
+            try CertificateAuthority(of: "shop", valid: term).write(to: "\(folder)/former")
+            let file = CredentialFile("\(folder)/authority.pem")
+            let bundle = try file.read() + CredentialFile("\(folder)/former/authority.pem").read()
+            try file.write(bundle, isReplacing: true)
+
+            try CertificateAuthority(in: folder).makeNode(node, in: "\(folder)/b", valid: term)
+
+            #expect(try CredentialFile("\(folder)/b/authority.pem").read() == bundle)
+        }
+
         @Test("An authority with the key of another certificate is refused")
         func foreignKeyIsRefused() throws {
             let folder = try copy("libcrypto")

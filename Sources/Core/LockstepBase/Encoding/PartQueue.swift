@@ -46,3 +46,5 @@ public struct PartQueue<Message> {
 
     package mutating func removeAll() { waiting = [] }
 }
+
+extension PartQueue: Sendable where Message: Sendable {}

@@ -10,8 +10,7 @@ import LockstepLog
 final class MirrorDirectory {
     /// The name that stands in the place of a node's name in the manifest.
     static let ownerName = "(mirror)"
-    /// The beginning of a staged log's name in the manifest. The mirror assumes that no group's name begins with a
-    /// newline.
+    /// The beginning of a staged log's name in the manifest. `GroupID` refuses the names that begin so.
     private static let stagingPrefix = "\n"
 
     let store: LogStore
