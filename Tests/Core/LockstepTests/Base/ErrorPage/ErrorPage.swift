@@ -112,6 +112,9 @@ struct ErrorPage {
         if context.contains("precondition") || context.contains("logger.") || context.hasSuffix("doing: ") {
             return nil
         }
+        // A broken invariant is a message to a test, not to a user.
+        if path.hasSuffix("Invariants.swift") || context.contains("func checkInvariants") { return nil }
+        if context.contains("violations.append") { return nil }
         for type in types where context.contains(type) {
             guard let call = context.range(of: "\(type)(.") ?? context.range(of: "self.init(.") else { continue }
             return "\(type).\(context[call.upperBound...].prefix(while: \.isLetter))"

@@ -97,7 +97,9 @@ struct LiteralScanner {
             depth += byte == .open ? 1 : byte == .close ? -1 : 0
         }
         let code = String(decoding: bytes[start..<index], as: UTF8.self)
-        let path = code.replacing(": ", with: "(").prefix { !" ,)[\"".contains($0) }
+        // The argument of `prefix` is a limit, and does not name the value.
+        let value = code.split(separator: ".prefix(").first ?? ""
+        let path = value.replacing(": ", with: "(").prefix { !" ,)[\"".contains($0) }
         let names = path.replacing("(", with: "(.").split(separator: ".")
         return names.last { $0.first?.isLetter == true && $0.last != "(" && $0 != "map" } ?? "value"
     }
