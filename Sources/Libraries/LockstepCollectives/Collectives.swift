@@ -25,6 +25,8 @@ public final class Collectives: Sendable {
 
     /// The most bytes of a team's or a participant's name. Each contribution carries the team's name.
     private static let nameBytesMax = 128
+    /// The pause between two attempts to remove a participant, for the errors that come at once.
+    private static let removalPause = Duration.milliseconds(20)
 
     let tuning: Tuning
     let teams: Teams.Handle
@@ -105,6 +107,32 @@ public final class Collectives: Sendable {
         let team = Team(name, as: participant, options, in: self)
         try await team.join(size: size)
         return team
+    }
+
+    /// Removes a participant from its team. If the group is unavailable, the method returns, and a task repeats the call.
+    ///
+    /// Only the other participants of a round can remove a late participant. So a team whose last participant had failed to leave would
+    /// admit no newcomer for as long as that participant's process lives.
+    func remove(_ participant: Participant, from team: String) async {
+        if await tryRemoving(participant, from: team) { return }
+        Task {
+            repeat {
+                try await LocalClock.sleep(for: Self.removalPause)
+            } while await !tryRemoving(participant, from: team)
+        }
+    }
+
+    /// Returns false if the call should be repeated.
+    private func tryRemoving(_ participant: Participant, from team: String) async -> Bool {
+        do {
+            try await teams.leave(team, as: participant.id)
+            return true
+        } catch let error as LockstepError where error.isTransient && !error.isMemberOut {
+            return teams.group.hasLeft
+        } catch {
+            // This member is out of the cluster, or this client's session has ended. Either event removes the participant.
+            return true
+        }
     }
 }
 

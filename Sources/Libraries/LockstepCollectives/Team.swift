@@ -120,8 +120,7 @@ public final class Team: Sendable {
     func beginLeaving() -> Task<Void, Never>? {
         guard state.withLock({ exchange(&$0.activity, with: .left) }) != .left else { return nil }
         collectives.mailboxes.close(me.id)
-        // If the call fails, the others remove this participant after their timeout.
-        return Task { [collectives, name, me] in try? await collectives.teams.leave(name, as: me.id) }
+        return Task { [collectives, name, me] in await collectives.remove(me, from: name) }
     }
 
     // MARK: - Rounds
