@@ -109,7 +109,7 @@ struct RunningClusterTests {
         let members = pair.map {
             MeshNode(
                 name: $0.request.name, incarnation: $0.request.incarnation, process: getpid(),
-                regionSize: SharedMemoryRegion.testSize)
+                regionSize: SharedMemoryRegion.testSize, traits: $0.request.traits)
         }
         let address = try #require(registrar?.address.number)
         for (rank, member) in members.enumerated() {
