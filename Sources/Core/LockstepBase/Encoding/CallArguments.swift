@@ -9,16 +9,16 @@ public struct CallArguments: Sendable {
 
     /// Makes arguments that fill lent memory first: part of a ring, or a buffer that is used again and again. It must
     /// outlive the arguments and their copies, of which only one may be appended to.
-    package init(lent memory: UnsafeMutableRawBufferPointer) { room = WireRoom(lent: memory) }
+    @inlinable package init(lent memory: UnsafeMutableRawBufferPointer) { room = WireRoom(lent: memory) }
 
     /// The arguments, one after the other, copied.
     package var bytes: [UInt8] { Array(room.filled) }
 
     /// The size of the arguments, in bytes.
-    package var byteCount: Int { room.count }
+    @inlinable package var byteCount: Int { room.count }
 
     /// True if all bytes are in the memory that was lent.
-    package var fitsInLentMemory: Bool { !room.hasGrown }
+    @inlinable package var fitsInLentMemory: Bool { !room.hasGrown }
 
     /// The arguments in memory of their own, so that they can outlive the lent memory.
     package var kept: CallArguments {
@@ -29,6 +29,7 @@ public struct CallArguments: Sendable {
     }
 
     /// Calls `body` with the encoded arguments, without copying them.
+    @inlinable
     package func withBytes<R, E>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
         defer { withExtendedLifetime(room.owner) {} }
         return try body(room.filled)

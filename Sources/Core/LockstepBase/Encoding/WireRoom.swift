@@ -41,10 +41,10 @@ package struct WireRoom: @unchecked Sendable {
     }
 
     /// The filled bytes, valid until the room grows or is released.
-    @usableFromInline package var filled: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
+    @inlinable package var filled: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 
     /// True if the memory that was lent was too small.
-    var hasGrown: Bool { owner != nil }
+    @inlinable var hasGrown: Bool { owner != nil }
 }
 
 // MARK: - Filling

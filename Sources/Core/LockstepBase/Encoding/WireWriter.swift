@@ -116,6 +116,7 @@ extension WireWriter {
     }
 
     /// Appends an integer in the width of its type, little-endian.
+    @inlinable
     package mutating func writeFixed<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
         room.reserve(MemoryLayout<T>.size)
         room.store(value)

@@ -94,7 +94,7 @@ package final class PendingReply: @unchecked Sendable {
     }
 
     /// True if the reply retains no error and no object.
-    package var isPlain: Bool { error == nil && result.box == nil }
+    @inlinable package var isPlain: Bool { error == nil && result.box == nil }
 
     /// The error of the reply, if it has failed.
     package var failure: (any Error)? { isAnswered ? error : nil }

@@ -18,7 +18,7 @@ var simulatedSurroundings: (any Surroundings)? {
 }
 
 /// The monotonic clock, in nanoseconds.
-package func now() -> Int64 { lockstep_monotonic_ns() }
+@inlinable package func now() -> Int64 { lockstep_monotonic_ns() }
 
 /// Suspends the task for `duration`, by the monotonic clock.
 ///
