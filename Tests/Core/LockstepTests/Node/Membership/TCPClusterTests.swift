@@ -28,7 +28,7 @@ struct TCPClusterTests {
                 var address = sockaddr()
                 var size = socklen_t(MemoryLayout<sockaddr>.size)
                 guard name(descriptor, &address, &size) == 0, address.sa_family == AF_INET else { return false }
-                let port = unsafeBitCast(address, to: sockaddr_in.self).sin_port.bigEndian
+                let port = SocketAddress(unsafeBitCast(address, to: sockaddr_in.self)).port
                 return cluster.seeds.contains { $0.port == port }
             }
         }.map { fcntl($0, F_GETFD) }
