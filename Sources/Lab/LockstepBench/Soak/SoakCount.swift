@@ -1,6 +1,6 @@
 /// Something that a soak counts. The raw value is its key in the JSON of the report.
 enum SoakCount: String {
-    // What is done to single members.
+    // The faults that the soak gives to single members.
     case kills, stops, cuts, leaves, joins
     /// Members that were removed from the view although nothing was done to them.
     case falseSuspicions
@@ -13,10 +13,10 @@ enum SoakCount: String {
     /// Members that ended by themselves with the exit code that asks for a restart.
     case exclusions
 
-    // What happens to hosts.
+    // The faults that the soak gives to hosts.
     case faults, waves, outages
 
-    // What the checks find.
+    // The results of the checks.
     case acknowledged, lost, duplicated
     /// Results and answers given to callers that differ from the replicas'.
     case wrong

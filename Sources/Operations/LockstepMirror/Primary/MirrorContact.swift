@@ -1,6 +1,6 @@
 import Lockstep
 
-/// What a member has last heard from its mirror, for the member's status.
+/// The state of a member's connection with its mirror, for the member's status.
 struct MirrorContact {
     var isConnected = false
     /// The last lag that the mirror has reported.

@@ -1,6 +1,6 @@
 import Lockstep
 
-// What the follower tells an operator: how far the mirror is behind, and why.
+// The follower's status for an operator: the lag of the mirror, and the reason for that lag.
 extension Follower {
     /// Returns the distance of the cut from the primary cluster.
     func lag(at time: Int64) -> Lag {
