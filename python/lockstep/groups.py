@@ -77,6 +77,8 @@ def _key_bytes(key: Any, annotation: Any) -> list[bytes]:
         return [data for each in key for data in _key_bytes(each, arguments[0])]
     if annotation is str:
         return [key.encode()]
+    if annotation is wire.UUID:
+        return [str(key).encode()]
     return [b"%d" % operator.index(key) if int in (annotation, *arguments[:1]) else wire.encode(key, annotation)]
 
 

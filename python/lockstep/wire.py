@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+import decimal
 import enum
 import functools
 import operator
@@ -43,6 +44,7 @@ Int = Int64
 UInt = UInt64
 Float = Annotated[float, 32]
 Date = datetime.datetime
+Decimal = decimal.Decimal
 Duration = datetime.timedelta
 UUID = uuid.UUID
 
@@ -542,6 +544,51 @@ def _duration(words: list[int]) -> datetime.timedelta:
         return datetime.timedelta.min if high < 0 else datetime.timedelta.max
 
 
+@value
+class _DecimalFields:
+    """A `Decimal` of Swift. The mantissa has words of 16 bits, the lowest first, of which `length` count. A negative zero is NaN."""
+
+    length: UInt8
+    exponent: Int8
+    mantissa: list[UInt16]
+    is_compact: Annotated[bool, Name("isCompact")]
+    is_negative: Annotated[bool, Name("isNegative")]
+
+
+_DECIMAL_WORDS = 8
+_DECIMAL_DIGITS_MAX = len(str(2**128))
+_DECIMAL_EXPONENTS = range(-128, 128)
+
+
+def _fields_of_decimal(number: Decimal) -> _DecimalFields:
+    """Returns the one form that Swift writes for all equal numbers."""
+    if number.is_nan() or number.is_zero():
+        return _DecimalFields(0, 0, [0] * _DECIMAL_WORDS, is_compact=False, is_negative=number.is_nan())
+    refusal = _Refusal(OverflowError, "does not fit into a Decimal of Swift; it must have at most 38 digits, from 1e-128 to 1e165")
+    digits = "".join(map(str, number.as_tuple().digits)).rstrip("0")
+    exponent = number.adjusted() + 1 - len(digits)
+    zeros = max(0, exponent - _DECIMAL_EXPONENTS[-1])
+    if number.is_infinite() or exponent < _DECIMAL_EXPONENTS[0] or len(digits) + zeros > _DECIMAL_DIGITS_MAX:
+        raise refusal
+    mantissa = int(digits + "0" * zeros)
+    length = (mantissa.bit_length() + 15) // 16
+    if length > _DECIMAL_WORDS:
+        raise refusal
+    words = [mantissa >> 16 * index & 0xFFFF for index in range(_DECIMAL_WORDS)]
+    return _DecimalFields(length, exponent - zeros, words, is_compact=True, is_negative=number.is_signed())
+
+
+def _decimal(fields: _DecimalFields) -> Decimal:
+    if len(fields.mantissa) != _DECIMAL_WORDS or fields.exponent not in _DECIMAL_EXPONENTS:
+        raise ValueError("its mantissa or its exponent is out of range")
+    mantissa = sum(word << 16 * index for index, word in enumerate(fields.mantissa[: fields.length]))
+    if mantissa == 0:
+        return Decimal("NaN" if fields.is_negative else 0)
+    signed = -mantissa if fields.is_negative else mantissa
+    # A whole number prints as 100 instead of 1E+2. Unlike arithmetic, the constructor never rounds.
+    return Decimal(signed * 10**fields.exponent if fields.exponent >= 0 else f"{signed}e{fields.exponent}")
+
+
 def _write_any(output: bytearray, value: Any) -> None:
     if value is None:
         return output.append(_NIL)
@@ -576,6 +623,7 @@ _SIMPLE: dict[object, Codec] = {
     bytes: Codec(_write_bytes, _build_bytes),
     UUID: _converted(UUID, str, lambda value: str(value).upper(), UUID),
     Date: _converted(Date, float, _seconds_of_date, _date),
+    Decimal: _converted(Decimal, _DecimalFields, _fields_of_decimal, _decimal),
     # Swift writes the attoseconds as their upper and lower 64 bits.
     Duration: _converted(Duration, list[Int128], lambda value: divmod(value // _MICROSECOND * 10**12, 1 << 64), _duration),
 }

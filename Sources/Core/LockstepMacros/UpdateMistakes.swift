@@ -2,15 +2,16 @@ import SwiftSyntax
 
 extension Mistake {
     static func clock(_ token: TokenSyntax) -> Mistake {
-        Mistake(
+        let replacement = token.text == "Date" ? "context.date" : "context.now"
+        return Mistake(
             "clock", at: token,
-            "'\(token.text)' tells another time on every replica; use 'context.now', the time of the update")
+            "'\(token.text)' tells another time on every replica; use '\(replacement)', the time of the update")
     }
 
     static func uuid(_ token: TokenSyntax, isPlain: Bool) -> Mistake {
         let mistake = Mistake(
-            "uuid", at: token, "'UUID()' differs on every replica; use 'context.uniqueID()'")
-        return isPlain ? mistake.mended("use 'context.uniqueID()'", [(token, "context.uniqueID")]) : mistake
+            "uuid", at: token, "'UUID()' differs on every replica; use 'context.uuid()'")
+        return isPlain ? mistake.mended("use 'context.uuid()'", [(token, "context.uuid")]) : mistake
     }
 
     static func randomness(_ token: TokenSyntax) -> Mistake {

@@ -81,7 +81,8 @@ extension UpdateVisitor {
 
     /// Checks that a query leaves no effect, which only one replica would have.
     private func checkEffect(_ call: FunctionCallExprSyntax) {
-        guard let token = call.nameOfOwnMethod, ["after", "call", "cancel", "perform", "publish"].contains(token.text),
+        guard let token = call.nameOfOwnMethod,
+            ["after", "at", "call", "cancel", "perform", "publish"].contains(token.text),
             call.arguments.count == 1, call.arguments.first?.label == nil, !names.isTaken(token.text)
         else { return }
         mistakes.append(.effect(token, inMarked: mark ?? ""))

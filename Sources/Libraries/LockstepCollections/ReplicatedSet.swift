@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Lockstep
 
 /// A set for large replicated state. Snapshots, audits and state transfers never make an update copy it whole.
@@ -143,7 +144,8 @@ extension ReplicatedSet: StateCollection {
     /// Reads one element of a snapshot and adds it. Returns false if it was already present.
     @inlinable
     public mutating func add(from reader: inout WireReader) throws -> Bool {
-        entries.insert(true, for: HashedKey(try reader.read(Element.self)))
+        // A snapshot of Lockstep 0.1 may have several forms of one decimal number.
+        entries.insert(true, for: HashedKey(try reader.read(Element.self))) || Element.self == Decimal.self
     }
 
     /// Encodes the elements as an array does.

@@ -115,3 +115,25 @@ def test_keys_that_python_cannot_tell_apart_are_refused_and_not_merged():
         wire.decode(wire.encode({1.0: 1, 1.0000001: 2}, dict[float, int]), dict[datetime.datetime, int])
     with pytest.raises(wire.DecodingError, match="Two keys"):
         wire.decode(wire.encode({1.0, 1.0000001}, set[float]), set[datetime.datetime])
+
+
+@given(st.integers(-(2**128) + 1, 2**128 - 1), st.integers(-128, 127))
+def test_equal_decimals_have_one_encoding_and_keep_their_value(mantissa, exponent):
+    number = wire.Decimal(f"{mantissa}e{exponent}")
+    data = wire.encode(number, wire.Decimal)
+    assert wire.decode(data, wire.Decimal) == number
+    assert wire.encode(wire.Decimal(f"{mantissa}.00e{exponent}"), wire.Decimal) == data
+
+
+@pytest.mark.parametrize(
+    ("text", "length", "exponent", "word", "is_negative"), [("-19.90", 1, -1, 199, True), ("-0.00", 0, 0, 0, False), ("NaN", 0, 0, 0, True)]
+)
+def test_a_decimal_has_the_fields_of_swift(text, length, exponent, word, is_negative):
+    fields = {"length": length, "exponent": exponent, "mantissa": [word] + [0] * 7, "isCompact": length > 0, "isNegative": is_negative}
+    assert wire.decode(wire.encode(wire.Decimal(text), wire.Decimal)) == fields
+
+
+@pytest.mark.parametrize("text", ["Infinity", "1e-129", "1e166", "1e999999999", str(2**128)])
+def test_a_decimal_that_swift_cannot_hold_is_refused(text):
+    with pytest.raises(OverflowError, match="Decimal of Swift"):
+        wire.encode(wire.Decimal(text), wire.Decimal)

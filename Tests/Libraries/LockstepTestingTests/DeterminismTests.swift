@@ -7,13 +7,13 @@ import Testing
 @Replicated
 distributed actor Memory {
     private var values: [String: [Int]] = [:]
-    private var last: UniqueID?
+    private var last: UUID?
     private var draws = 0
     @Local private var hits = 0
 
     distributed func add(_ value: Int, to name: String) -> Int {
         values[name, default: []].append(value)
-        last = context.uniqueID()
+        last = context.uuid()
         draws = Int.random(in: 0...1000, using: &context.random)
         hits += 1
         return values[name, default: []].count

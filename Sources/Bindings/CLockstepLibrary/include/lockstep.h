@@ -141,7 +141,7 @@ typedef struct {
     /// The encoded arguments, one after the other.
     lockstep_bytes arguments;
     /// For a keyed method of a sharded actor, an encoded array with the bytes of each key: the UTF-8 of a string, the decimal digits
-    /// of an integer, or the encoding of any other key.
+    /// of an integer, the lowercase text of a UUID, or the encoding of any other key.
     lockstep_bytes keys;
 } lockstep_call;
 

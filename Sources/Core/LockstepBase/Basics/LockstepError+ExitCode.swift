@@ -4,7 +4,7 @@ extension LockstepError {
     ///
     /// | code | name | errors | remedy |
     /// | --- | --- | --- | --- |
-    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and all errors with ``isTransient`` | to start the process again |
+    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/outcomeUnknown``, and all errors with ``isTransient`` | to start the process again |
     /// | 78 | `EX_CONFIG` | ``Code/invalidConfiguration``, ``Code/nameTaken``, ``Code/incompatible``, ``Code/schemaMismatch`` | another configuration or release |
     /// | 69 | `EX_UNAVAILABLE` | ``Code/unsupportedHost`` | another host, or more memory |
     /// | 65 | `EX_DATAERR` | ``Code/stateLost`` | nothing: the state is gone, and an operator has to begin anew |
@@ -18,7 +18,7 @@ extension LockstepError {
         case .unsupportedHost: 69
         case .stateLost: 65
         case .storageFailed: 74
-        default: isTransient ? 75 : 70
+        default: hasTransientCause ? 75 : 70
         }
     }
 }

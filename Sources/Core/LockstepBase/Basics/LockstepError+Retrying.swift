@@ -3,9 +3,11 @@ extension LockstepError {
     /// True if the same call through the same handle may succeed later, without a change to the program or its configuration.
     ///
     /// Pause before you call again. If ``mayHaveRun`` is true as well, repeat only a call that may safely run twice.
-    public var isTransient: Bool {
-        guard !isFinal else { return false }
-        return switch code {
+    public var isTransient: Bool { !isFinal && hasTransientCause }
+
+    /// True if the cause of the error may pass, even if this node or handle has ended for good.
+    var hasTransientCause: Bool {
+        switch code {
         case .overloaded, .tooManyClients, .methodUnavailable, .timedOut, .joinTimedOut, .rendezvousFailed, .lost,
             .broken, .full:
             true

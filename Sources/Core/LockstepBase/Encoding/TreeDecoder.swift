@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// The decoder for types without the fast path. It is positioned at one value, and must not outlive the bytes.
 struct TreeDecoder: Decoder {
     let reader: WireReader
@@ -66,25 +68,14 @@ struct TreeDecoder: Decoder {
     }
 }
 
-/// Returns true for Foundation's `Data`. The type is known by its name, because programs need not link Foundation.
-func isFoundationData(_ type: Any.Type) -> Bool {
-    ["Foundation.Data", "FoundationEssentials.Data"].contains(_typeName(type, qualified: true))
-}
-
 extension WireReader {
     /// Reads Foundation's `Data` with one copy, where its own `init(from:)` would ask for each byte. Returns nil for any other
     /// type.
     fileprivate mutating func readData<T>() throws -> T? {
-        guard peekByte() == WireTag.bytes.rawValue, let type = T.self as? any RangeReplaceableCollection.Type,
-            isFoundationData(T.self),
-            case .bytes(let count) = try readHead()
-        else { return nil }
-        func make<Bytes: RangeReplaceableCollection>(_: Bytes.Type, from bytes: UnsafeRawBufferPointer) -> T? {
-            (bytes.assumingMemoryBound(to: UInt8.self) as? UnsafeBufferPointer<Bytes.Element>).flatMap {
-                Bytes($0) as? T
-            }
+        guard T.self == Data.self, peekByte() == WireTag.bytes.rawValue, case .bytes(let count) = try readHead() else {
+            return nil
         }
-        return make(type, from: try readRaw(count))
+        return Data(try readRaw(count)) as? T
     }
 }
 

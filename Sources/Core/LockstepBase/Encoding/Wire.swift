@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// A type that writes itself as one value of the format, without the detour through `Encodable`.
 ///
 /// The bytes must match the output of the type's `Encodable` conformance. A type with fields writes them in the order
@@ -91,7 +93,7 @@ extension WireWriter {
     }
 
     /// Writes a value through its `encode(to:)`.
-    private mutating func writeTree<T: Encodable>(_ value: T) throws {
+    mutating func writeTree<T: Encodable>(_ value: T) throws {
         guard calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
         if try writeData(value) { return }
         let node = TreeNode(TreeStore(nestedIn: self), depth: depth)
@@ -101,10 +103,9 @@ extension WireWriter {
 
     /// Writes Foundation's `Data` without a copy in a tree. Returns false for any other value, and for empty data.
     private mutating func writeData<T>(_ value: T) throws -> Bool {
-        guard T.self is any RangeReplaceableCollection.Type, isFoundationData(T.self),
-            let data = value as? any Collection<UInt8>, !data.isEmpty
-        else { return false }
-        return try data.withContiguousStorageIfAvailable { try writeByteArray(UnsafeRawBufferPointer($0)) } != nil
+        guard T.self == Data.self, let data = value as? Data, !data.isEmpty else { return false }
+        try data.withUnsafeBytes { try writeByteArray($0) }
+        return true
     }
 
     /// Writes the elements of an array, for which the path is chosen once.

@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// A function that returns the actor's calls inside the arguments of a message between shards.
 package typealias InnerCalls = @Sendable (UnsafeRawBufferPointer) throws -> [(method: UInt32, arguments: [UInt8])]
 
@@ -8,12 +10,12 @@ package struct ParameterTypes: Sendable, Hashable {
 
     private static let plainTypes: [Any.Type] = [
         Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
-        String.self, [UInt8].self, Blob.self,
+        String.self, [UInt8].self, Blob.self, Data.self, UUID.self, Date.self, Decimal.self,
     ]
 
     /// True if all types decode all that they encode, in every build.
     package var arePlain: Bool {
-        types.allSatisfy { type in Self.plainTypes.contains { $0 == type } || isFoundationData(type) }
+        types.allSatisfy { type in Self.plainTypes.contains { $0 == type } }
     }
 
     /// Decodes the arguments of a call and drops them.

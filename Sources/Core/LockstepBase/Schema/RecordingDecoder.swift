@@ -1,6 +1,6 @@
 /// A record of the values that an `init(from:)` has requested.
 final class TypeRecord {
-    /// The kind of values given to the initializer. Some types refuse empty values: `UUID` refuses the empty string.
+    /// The kind of values given to the initializer. Some types refuse empty values: an identifier may refuse the empty string.
     enum Attempt: CaseIterable {
         case empty, identifiers, timeZones
 
@@ -174,7 +174,7 @@ private struct RecordingFields<Key: CodingKey>: KeyedDecodingContainerProtocol {
     }
 }
 
-/// An unkeyed container of made-up values. It reveals no shape, but lets a type such as `Decimal` have a sample, without which the
+/// An unkeyed container of made-up values. It reveals no shape, but lets a type such as a range have a sample, without which the
 /// fields after it could not be described.
 private struct RecordingElements: UnkeyedDecodingContainer {
     /// The most values, which ends an initializer that reads until an error.

@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// Determines the encoded shapes of types and of their nested types.
 package final class TypeDescriber {
     package private(set) var shapes: [String: TypeShape] = [:]
@@ -36,7 +38,11 @@ package final class TypeDescriber {
             note(description.shape, description.sample, of: name)
         } else if let sample = Self.scalarSample(of: type) {
             samples[name] = sample
-        } else if String(reflecting: type) == "FoundationEssentials.URLComponents" {
+        } else if type == UUID.self {
+            note(.single(describe(String.self)), Self.encoded(UUID(high: 0, low: 0)), of: name)
+        } else if type == Date.self {
+            note(.single(describe(Double.self)), Self.encoded(0.0), of: name)
+        } else if type == URLComponents.self {
             // Its initializer traps on placeholder values where other types throw. Only its path is required.
             struct Sample: Encodable { let path: String }
             samples[name] = Self.encoded(Sample(path: ""))
@@ -99,6 +105,7 @@ package final class TypeDescriber {
         case is any FixedWidthInteger.Type: encoded(0)
         case is Double.Type: encoded(0.0)
         case is Float.Type: encoded(Float(0))
+        case is Decimal.Type: encoded(Decimal.zero)
         case is Bool.Type: encoded(false)
         case is String.Type: encoded("")
         default: nil

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Lockstep
 
 /// A key as a ``KeyedTree`` stores it.
@@ -76,6 +77,7 @@ func digest<Value: Encodable>(of value: Value, seed: UInt64 = 0) -> UInt64 {
         // The usual keys are written without looking up a conformance, which would take longer than the rest.
         if Value.self == String.self, let text = value as? String { return try writer.write(text) }
         if Value.self == Int.self, let number = value as? Int { return try writer.write(number) }
+        if Value.self == UUID.self, let id = value as? UUID { return try writer.write(id) }
         try writer.write(value)
     }
 }

@@ -1,10 +1,11 @@
 /// A value that names entries of a ``KeyedMap``, and decides which shard has them.
 ///
-/// Strings and integers are keys. For a type of your own, declare the conformance: `struct OrderID: ShardKey { … }`.
+/// Strings, integers, `UUID`, `Date` and `Decimal` are keys. For a type of your own, declare the conformance: `struct OrderID: ShardKey { … }`.
 public protocol ShardKey: Hashable, Codable, Sendable {
     /// The bytes that decide the key's ``slot``. Equal keys must have equal bytes, in every release.
     ///
-    /// A string has its UTF-8, an integer has its decimal digits, and any other type has its encoding by default.
+    /// A string has its UTF-8, an integer has its decimal digits, and a `UUID` has its text in lowercase. Any other type has its
+    /// encoding by default.
     var keyBytes: [UInt8] { get throws }
 
     /// The position of ``keyBytes``. A type implements this only to compute the same position without an array.

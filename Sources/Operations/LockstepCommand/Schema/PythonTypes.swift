@@ -8,7 +8,7 @@ struct PythonTypes {
     /// The types that `lockstep.wire` has under their Swift names.
     private static let known = Set(
         ["Int", "UInt"].flatMap { name in ["", "8", "16", "32", "64", "128"].map { name + $0 } } + [
-            "Float", "Duration",
+            "Float", "Duration", "Decimal",
         ])
 
     /// The definitions of the classes, and those of the wrappers, which may name any class.

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Lockstep
 import LockstepCollections
 
@@ -436,7 +437,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns the ID with which a new member joins. A member that repeats its first request then leaves no second member behind.
     package distributed func newMember(for client: String) -> String {
-        ConsumerGroup.newID(for: client, "\(context.uniqueID())", at: now)
+        ConsumerGroup.newID(for: client, context.uuid().uuidString.lowercased(), at: now)
     }
 
     /// Lets a member join a group. The result has the first generation that ``answer(to:)`` can return for the member.

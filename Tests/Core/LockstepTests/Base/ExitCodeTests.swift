@@ -14,6 +14,9 @@ struct ExitCodeTests {
             (.unsupportedHost, 69), (.stateLost, 65), (.corruptMemory, 70), (.queryChangedState, 70),
         ])
     func errorMapsToItsExitCode(code: LockstepError.Code, exitCode: Int32) {
-        #expect(LockstepError(code, "").exitCode == exitCode)
+        var error = LockstepError(code, "")
+        #expect(error.exitCode == exitCode)
+        error.isFinal = true
+        #expect(error.exitCode == exitCode, "a new process gets over the end of a node")
     }
 }

@@ -19,7 +19,7 @@ distributed actor Diary {
         return numbers.count
     }
 
-    distributed func draw() -> UniqueID { context.uniqueID() }
+    distributed func draw() -> UUID { context.uuid() }
 
     @Query
     distributed func all() -> [Int] { numbers }

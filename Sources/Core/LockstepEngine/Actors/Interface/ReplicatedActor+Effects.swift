@@ -1,4 +1,5 @@
 import Distributed
+import FoundationEssentials
 
 // An update cannot call out: it would do so on every replica, and wait. It records an effect in the state of its group,
 // and one member runs it.
@@ -15,6 +16,13 @@ extension ReplicatedActor {
     public func after(_ delay: Duration) -> Deferred {
         Deferred(Outlet(actorSystem, due: actorSystem.context.now + max(delay, .zero)))
     }
+
+    /// Sets a timer for a date, as ``after(_:)`` does for a delay. A timer for a past date is due at once.
+    ///
+    /// ```swift
+    /// at(auction.end).close(auction.id)
+    /// ```
+    public func at(_ date: Date) -> Deferred { after(Timestamp(date) - actorSystem.context.now) }
 
     /// Cancels a timer; returns false if it has run, or was already cancelled.
     @discardableResult

@@ -1,10 +1,12 @@
+import FoundationEssentials
+
 /// The time, random numbers and identifiers that an update uses instead of its own: equal on every replica.
 ///
 /// A replicated actor has it as `context`, inside its updates and queries only.
 ///
 /// ```swift
 /// distributed func draw() -> Int {
-///     drawn.append(Ticket(id: context.uniqueID(), time: context.now))
+///     drawn.append(Ticket(id: context.uuid(), date: context.date))
 ///     return Int.random(in: 1...6, using: &context.random)
 /// }
 /// ```
@@ -12,6 +14,8 @@ public struct UpdateContext: Sendable {
     /// The time of the update, by its sender's clock, and never earlier than the time of a previous update. A sender whose
     /// clock is more than a second from the clocks of most members uses their time instead.
     public internal(set) var now = Timestamp(nanoseconds: 0)
+    /// The time of the update, ``now``, as a `Date`.
+    public var date: Date { Date(now) }
     /// The number of the update in its group, from 1; in a query, the number of the last update. A view change that the
     /// actor is notified of (``ViewAware``) counts as an update.
     public internal(set) var version: UInt64 = 0
@@ -62,9 +66,9 @@ public struct UpdateContext: Sendable {
     }
 
     /// Returns an identifier that no other update gets, not even after a restore or in a new cluster.
-    public mutating func uniqueID() -> UniqueID {
+    public mutating func uuid() -> UUID {
         // The version and the layout of a random UUID.
-        UniqueID(
+        UUID(
             high: random.next() & 0xFFFF_FFFF_FFFF_0FFF | 0x4000, low: random.next() & ~(3 << 62) | 1 << 63
         )
     }
@@ -109,29 +113,5 @@ extension UpdateContext {
         now = try reader.read(Self.nowName, or: now)
         version = try reader.read(Self.versionName, or: version)
         history = try reader.read(Self.historyName, or: history)
-    }
-}
-
-/// An identifier of 128 bits in the form of a UUID.
-public struct UniqueID: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The first eight bytes, most significant first.
-    public let high: UInt64
-    /// The last eight bytes, most significant first.
-    public let low: UInt64
-
-    /// A text form, such as `3f2504e0-4f89-41d3-9a0c-0305e82c3301`.
-    public var description: String {
-        let digits = [high, low].map { word in
-            let hex = String(word, radix: 16)
-            return String(repeating: "0", count: 16 - hex.count) + hex
-        }
-        .joined()
-        var parts: [Substring] = []
-        var rest = digits[...]
-        for count in [8, 4, 4, 4, 12] {
-            parts.append(rest.prefix(count))
-            rest = rest.dropFirst(count)
-        }
-        return parts.joined(separator: "-")
     }
 }

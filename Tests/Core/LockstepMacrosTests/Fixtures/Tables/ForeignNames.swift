@@ -11,11 +11,11 @@ distributed actor ForeignNames {
 
     distributed func update() {
         _ = Date.now
-        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.now', the time of the update}}
+        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.date', the time of the update}}
         _ = Foundation.Date()
-        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.now', the time of the update}}
+        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.date', the time of the update}}
         _ = Date(timeIntervalSinceNow: 1)
-        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.now', the time of the update}}
+        // expected-error @-1 {{'Date' tells another time on every replica; use 'context.date', the time of the update}}
         let date: Date = .now
         // expected-error @-1 {{'now' tells another time on every replica; use 'context.now', the time of the update}}
         _ = ContinuousClock.now

@@ -1,3 +1,4 @@
+import Foundation
 import Lockstep
 import LockstepTesting
 import Testing
@@ -7,7 +8,7 @@ import Testing
 distributed actor Dice {
     struct Note: Codable, Sendable, Hashable {
         let number: Int
-        let id: UniqueID
+        let id: UUID
         let time: Timestamp
         let version: UInt64
         let caller: String
@@ -17,7 +18,7 @@ distributed actor Dice {
 
     distributed func roll() -> Note {
         let note = Note(
-            number: Int.random(in: 1...1_000_000, using: &context.random), id: context.uniqueID(), time: context.now,
+            number: Int.random(in: 1...1_000_000, using: &context.random), id: context.uuid(), time: context.now,
             version: context.version, caller: context.caller.name
         )
         notes.append(note)

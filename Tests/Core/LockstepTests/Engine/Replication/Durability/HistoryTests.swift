@@ -34,7 +34,7 @@ struct HistoryTests {
         var options = GroupOptions()
         options.execution = execution
         var effects = Set<String>()
-        var drawn = Set<UniqueID>()
+        var drawn = Set<UUID>()
         for _ in 0..<2 {
             try await withCluster(of: 1) { nodes in
                 effects.insert("\(try await hostTill(on: nodes[0], options).0.sendReceipt(1))")
@@ -89,7 +89,7 @@ struct HistoryTests {
         try await DurableCluster.with { cluster in
             try await cluster.startDiary(on: "a")[0].add(1)
             try cluster.backUp("a")
-            var drawn: Set<UniqueID> = []
+            var drawn: Set<UUID> = []
             for _ in 0..<2 {
                 try await cluster.restore("a")
                 drawn.insert(try await cluster.startDiary(on: "a")[0].draw())
