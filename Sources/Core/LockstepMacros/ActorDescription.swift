@@ -13,6 +13,8 @@ struct ActorDescription {
     var properties: [Conditional<PropertyDescription>] = []
     var migrations: [Conditional<MigrationDescription>] = []
     let effectDefaults: [EffectDefault]
+    /// The types in `call(Office.self, …)`, as expressions.
+    let calledActors: [String]
     /// True if the user chose the actor system.
     var namesItsSystem = false
     /// True if the user has a `context` of another kind: the macro's is left out then.
@@ -27,6 +29,7 @@ struct ActorDescription {
     init(_ declaration: ActorDeclSyntax, level: Int) {
         self.level = level
         name = declaration.name.text
+        calledActors = CalledActors.all(in: declaration)
         effectDefaults = EffectDefault.all(in: declaration)
         let modifier = declaration.modifiers.accessModifier ?? ""
         access = ["public", "package"].contains(modifier) ? "\(modifier) " : ""

@@ -142,7 +142,7 @@ extension ExprSyntax {
 
 extension FunctionCallExprSyntax {
     /// The name of the method if it may be one of the actor's own.
-    fileprivate var nameOfOwnMethod: TokenSyntax? {
+    var nameOfOwnMethod: TokenSyntax? {
         guard let access = calledExpression.as(MemberAccessExprSyntax.self) else {
             return calledExpression.as(DeclReferenceExprSyntax.self)?.baseName
         }

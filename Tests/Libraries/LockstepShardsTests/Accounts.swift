@@ -75,11 +75,10 @@ distributed actor Accounts {
 /// Pays by calls of ``Accounts``, and notes the answers.
 @Replicated
 distributed actor Payroll: ResultAware {
-    private let accounts = ShardedReference<Accounts>("accounts")
     private var results: [Int] = []
 
     distributed func pay(_ amount: Int, from payer: String, to payee: String) throws {
-        try call(accounts).transfer(amount, from: payer, to: payee)
+        try call(Accounts.self, "accounts", shards: 1).transfer(amount, from: payer, to: payee)
     }
 
     func effectSucceeded(_ result: EffectResult) { results.append((try? result.value()) ?? .min) }

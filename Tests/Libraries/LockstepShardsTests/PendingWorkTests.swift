@@ -19,14 +19,13 @@ private enum Old {
     distributed actor Desk {
         enum Effect: Codable, Sendable { case mail(to: String) }
 
-        private let office: GroupReference<Office> = "office"
         private var reminders = KeyedMap<String, Int>()
 
         distributed func leave(_ work: PendingWork) throws {
             switch work {
             case .timer: try after(.seconds(3600)).remind(["ann"])
             case .effect: try perform(.mail(to: "ann"))
-            case .call: try call(office).file(1)
+            case .call: try call(Office.self, "office").file(1)
             }
         }
 
@@ -44,10 +43,9 @@ private enum New {
     distributed actor Desk {
         enum Effect: Codable, Sendable { case mail(to: String, subject: String) }
 
-        private let office: GroupReference<Office> = "office"
         private var reminders = KeyedMap<String, Int>()
 
-        distributed func leave(_ work: PendingWork) throws {}
+        distributed func leave(_ work: PendingWork) throws { try call(Office.self, "office").file(1, under: "a") }
     }
 }
 

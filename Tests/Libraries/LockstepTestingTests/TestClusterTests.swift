@@ -24,7 +24,7 @@ distributed actor Meter {
     distributed func relay(inSeconds seconds: Int) throws { _ = try after(.seconds(seconds)).callOther(seconds) }
 
     distributed func callOther(_ seconds: Int) throws {
-        _ = try call(GroupReference<Meter>("other")).add(inSeconds: seconds)
+        _ = try call(Meter.self, "other").add(inSeconds: seconds)
     }
 
     distributed func time() -> Timestamp { context.now }

@@ -42,9 +42,9 @@ extension Client {
         _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy
     ) async throws -> Group<Replica> {
         try group.check()
-        let channel = ClientChannel(core, group, schema, policy, changes: ChangeFeed(kept: configuration.changesKept)) {
-            bytes in
-            let change: Replica.Change = try WireReader.value(in: bytes)
+        let channel = ClientChannel(self, group, schema, policy, changes: ChangeFeed(kept: configuration.changesKept)) {
+            [scope = core.referenceScope] bytes in
+            let change: Replica.Change = try scope.value(in: bytes)
             return change
         }
         try await channel.open()

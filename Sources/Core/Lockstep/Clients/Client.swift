@@ -16,12 +16,20 @@ import Logging
 public final class Client: Sendable {
     /// The configuration that the client connected with.
     public let configuration: ClientConfiguration
+    /// The actor system with which this client resolves references: see <doc:References>.
+    public let actorSystem: LockstepSystem
     let core: ClientCore
 
-    /// Waits until a member is connected.
-    package init(through core: ClientCore) async throws {
+    init(_ core: ClientCore, _ actorSystem: LockstepSystem) {
         configuration = core.configuration
+        self.actorSystem = actorSystem
         self.core = core
+    }
+
+    /// Waits until a member is connected.
+    package convenience init(through core: ClientCore) async throws {
+        let references = ClientReferences(core)
+        self.init(core, LockstepSystem { references })
         let reply = PendingReply(onCancel: .ends)
         core.orders.give(.submit(ClientCall(.connect, reply, deadline: configuration.connectTimeout.deadline)))
         try await reply.value(as: Void.self)
@@ -70,6 +78,7 @@ package final class ClientCore: Sendable {
     let configuration: ClientConfiguration
     package let orders: ClientOrders
     let credentials: ChannelCredentials?
+    let referenceScope = ReferenceScope()
 
     /// - Parameter orders: The orders for a loop that is run elsewhere.
     package init(_ configuration: ClientConfiguration, _ orders: ClientOrders, _ credentials: ChannelCredentials? = nil)

@@ -7,6 +7,8 @@ package final class ClientCall: @unchecked Sendable {
     enum Content {
         /// Waits until a member is connected.
         case connect
+        /// Asks for the schema of the group.
+        case schema
         case open(nonce: UInt64)
         /// An update with its number in the session.
         case update(sequence: UInt64, method: UInt32, arguments: [UInt8])
@@ -59,7 +61,7 @@ package final class ClientCall: @unchecked Sendable {
         switch content {
         case .update(_, _, let arguments): arguments.count
         case .ask(let question): question.arguments.count
-        case .connect, .open, .outcome, .watch, .keep, .close: 0
+        case .connect, .schema, .open, .outcome, .watch, .keep, .close: 0
         }
     }
 }

@@ -9,17 +9,20 @@ final class ClientChannel: ClientCalling {
     let core: ClientCore
     let group: GroupID
     let session: ClientSession
-    private let schema: ActorSchema
+    let schema: ActorSchema
+    let actorSystem: LockstepSystem
+    let referenceMethods = ReferenceMethods()
     /// The calls that were begun and not yet awaited.
     private let begun = Mutex<Deque<PendingReply>>([])
     /// The number of the next update.
     private let nextSequence = Mutex<UInt64>(0)
 
     init(
-        _ core: ClientCore, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changes: ChangeFeed,
+        _ client: Client, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changes: ChangeFeed,
         decode: @escaping @Sendable ([UInt8]) throws -> any Sendable
     ) {
-        self.core = core
+        core = client.core
+        actorSystem = client.actorSystem
         self.group = group
         self.schema = schema
         let bytes = WireWriter.bytes(ofPlain: schema)
@@ -29,6 +32,7 @@ final class ClientChannel: ClientCalling {
     // Closes the session when the last handle is released.
     deinit { submit(.close, PendingReply(), deadline: core.configuration.callTimeout.deadline) }
 
+    var referenceScope: ReferenceScope { core.referenceScope }
     var clientName: String { core.configuration.name }
     var callTimeout: Duration { core.configuration.callTimeout }
     var silence: Int64 { session.silence }
@@ -44,6 +48,13 @@ final class ClientChannel: ClientCalling {
         let reply = PendingReply(onCancel: .ends)
         submit(.open(nonce: randomNumber()), reply)
         _ = try await reply.value(as: ClientAnswer.self)
+    }
+
+    /// Returns the schema with which a member hosts the group. The session need not be open.
+    func hostedSchema() async throws -> ActorSchema {
+        let reply = PendingReply(onCancel: .ends)
+        submit(.schema, reply)
+        return try WireReader.value(in: try await reply.value(as: ClientAnswer.self).outcome.value)
     }
 
     private func submit(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64? = nil) {
@@ -68,7 +79,8 @@ final class ClientChannel: ClientCalling {
                 .update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
             return next
         }
-        return ClientUpdate(reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) })
+        return ClientUpdate(
+            reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) }, scope: referenceScope)
     }
 
     private static func deadline(_ timeout: Int64) -> Int64? {
@@ -102,14 +114,16 @@ final class ClientChannel: ClientCalling {
     ) async throws -> [UInt8] {
         let target = member.map { ClientQuestion.Target.one($0.incarnation) } ?? .any
         let reply = try begin(target, method, consistency, within: timeout, arguments)
-        return try await reply.value(as: ClientAnswer.self).outcome.value
+        let outcome = try await reply.value(as: ClientAnswer.self).outcome
+        return try referenceScope.run { try outcome.value }
     }
 
     nonisolated(nonsending) func ask(
         _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8] {
         let reply = try begin(.any, method, .linearizable, at: point, within: timeout, arguments)
-        return try await reply.value(as: ClientAnswer.self).outcome.value
+        let outcome = try await reply.value(as: ClientAnswer.self).outcome
+        return try referenceScope.run { try outcome.value }
     }
 
     nonisolated(nonsending) func askAll(

@@ -230,7 +230,7 @@ package final class ClientLoop: SocketLoop {
             fail(call, failure)
             return true
         }
-        if session.key == nil, !call.opens {
+        if session.key == nil, call.needsOpenSession {
             // The session was never open.
             fail(call, ClientOrders.closed)
             return true
@@ -549,7 +549,7 @@ package final class ClientLoop: SocketLoop {
                 if session.failure != nil { unwatch(session) }
             case .close: end(session, ClientOrders.closed)
             case .ask(let question) where question.target == .all: return call.reply.succeed(call.answers)
-            case .connect, .ask, .outcome, .keep: break
+            case .connect, .schema, .ask, .outcome, .keep: break
             }
         }
         call.reply.succeed(answer)
@@ -646,15 +646,18 @@ extension LockstepError {
 }
 
 extension ClientCall {
-    fileprivate var opens: Bool {
-        if case .open = content { true } else { false }
+    fileprivate var needsOpenSession: Bool {
+        switch content {
+        case .connect, .schema, .open: false
+        case .update, .outcome, .ask, .watch, .keep, .close: true
+        }
     }
 
     /// True if the call extends the session when it runs.
     fileprivate var renews: Bool {
         switch content {
         case .open, .update, .watch, .keep: true
-        case .connect, .ask, .outcome, .close: false
+        case .connect, .schema, .ask, .outcome, .close: false
         }
     }
 
@@ -686,6 +689,7 @@ extension ClientCall {
         case .open(let nonce):
             return .open(
                 session.group, nonce: nonce, timeout: configuration.sessionTimeout.nanoseconds, schema: session.schema)
+        case .schema: return .schema(session.group)
         case .outcome(let call): return .outcome(session.group, of: call)
         case .update(let sequence, let method, let arguments):
             guard let key = session.key else { preconditionFailure("an update must be one of a session") }

@@ -88,6 +88,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     case outcome(GroupID, of: CallID)
     /// Runs a query as of a point in the history of a durable group.
     case past(MemberCallBytes, PastPoint)
+    /// Asks for the schema of a group's actor, without a session.
+    case schema(GroupID)
 
     fileprivate var isValid: Bool {
         switch self {
@@ -96,7 +98,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         case .query(let call), .all(let call), .past(let call, _): call.isValid
         case .outcome(_, let call):
             if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
-        case .open, .watch, .keep, .close: true
+        case .schema, .open, .watch, .keep, .close: true
         }
     }
 
@@ -108,7 +110,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .update(_, let id, _, _, _, _): id.session
         case .close(_, let session): session
-        case .open, .query, .all, .past, .watch, .keep, .outcome: nil
+        case .schema, .open, .query, .all, .past, .watch, .keep, .outcome: nil
         }
     }
 
@@ -117,7 +119,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .update(_, _, _, _, _, let arguments): arguments.count
         case .query(let call), .all(let call), .past(let call, _): call.payload.count
-        case .open, .watch, .keep, .close, .outcome: 0
+        case .schema, .open, .watch, .keep, .close, .outcome: 0
         }
     }
 
@@ -125,7 +127,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _, _),
             .keep(let group, _),
-            .close(let group, _), .outcome(let group, _):
+            .close(let group, _), .outcome(let group, _), .schema(let group):
             group
         case .query(let call), .all(let call), .past(let call, _): call.group
         }

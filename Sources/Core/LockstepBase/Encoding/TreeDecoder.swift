@@ -4,7 +4,9 @@ import FoundationEssentials
 struct TreeDecoder: Decoder {
     let reader: WireReader
     let codingPath: [any CodingKey]
-    var userInfo: [CodingUserInfoKey: Any] { [:] }
+    /// The type whose `init(from:)` has got this decoder.
+    var decodedType: Any.Type?
+    var userInfo: [CodingUserInfoKey: Any] { ReferenceScope.userInfo(for: decodedType) }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         try naming(type) {
@@ -38,7 +40,7 @@ struct TreeDecoder: Decoder {
         var reader = reader
         if let data: T = try reader.readData() { return data }
         reader.calls += 1
-        return try T(from: TreeDecoder(reader: reader, codingPath: codingPath))
+        return try T(from: TreeDecoder(reader: reader, codingPath: codingPath, decodedType: type))
     }
 
     /// Converts errors to the equivalents that `Codable` types may handle, where such exist.

@@ -1,13 +1,15 @@
 /// The part of a schema that only the process with the actor has. Members do not compare it, so any two values are equal.
 package struct LocalSchema: Sendable, Hashable {
-    /// The types of the actor's references to other groups.
-    package var references: [any ActorReferring.Type] = []
+    /// The types of the actor's references to actors.
+    package var references: [Any.Type] = []
+    /// The actors that updates call by type and name.
+    package var calledActors: [Any.Type] = []
     /// The types that could be described only in part, each with the place at which its description ends.
     package var partialTypes: [String] = []
     package var effectDefaults = EffectDefaults()
 
     package init(
-        references: [any ActorReferring.Type] = [], partialTypes: [String] = [],
+        references: [Any.Type] = [], partialTypes: [String] = [],
         effectDefaults: EffectDefaults = EffectDefaults()
     ) {
         self.references = references
@@ -18,10 +20,4 @@ package struct LocalSchema: Sendable, Hashable {
     package static func == (one: Self, other: Self) -> Bool { true }
 
     package func hash(into hasher: inout Hasher) {}
-}
-
-/// A value through which updates call another actor.
-package protocol ActorReferring: Sendable {
-    /// The schema of that actor in this release.
-    static var targetSchema: ActorSchema { get }
 }

@@ -6,6 +6,7 @@ package typealias InnerCalls = @Sendable (UnsafeRawBufferPointer) throws -> [(me
 /// The types of a method's parameters. Schemas are compared by the names of their types, so any two values are equal.
 package struct ParameterTypes: Sendable, Hashable {
     package var types: [any (Decodable & Sendable).Type] = []
+    package var result: Any.Type?
     package var innerCalls: InnerCalls?
 
     private static let plainTypes: [Any.Type] = [

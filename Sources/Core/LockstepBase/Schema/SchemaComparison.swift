@@ -16,6 +16,25 @@ extension ActorSchema {
             ?? member.changedDefault(from: self, here: name, there: "the client")
     }
 
+    /// Returns the reason why the stub of a protocol cannot call a method of this actor, in words; nil if it can.
+    ///
+    /// Both lists have the types of the arguments and, last, of the result.
+    package func difference(ofStub types: [Any.Type], from signature: [String], of method: String) -> String? {
+        guard types.count == signature.count else { return "\(method) has another number of parameters" }
+        let describer = TypeDescriber()
+        let names = types.map { describer.describe($0) }
+        var stub = ActorSchema(type: type, methods: [], types: describer.shapes)
+        stub.caseNames = describer.caseNames
+        // A protocol has no level, and may be older than the actor.
+        let rules = TypeComparison.Rules(allowsMoreCasesThere: true)
+        var comparison = TypeComparison(stub, self, here: "the caller", there: "the members", rules)
+        for (index, (name, same)) in zip(names, signature).enumerated() {
+            let part = index == names.count - 1 ? "result" : "argument \(index + 1)"
+            if let difference = comparison.difference(name, same, of: "\(method) \(part)") { return difference }
+        }
+        return nil
+    }
+
     /// Returns the reason why this release cannot read the values that another release has stored, in words; nil if it can.
     package func difference(fromDisk former: ActorSchema) -> String? {
         // A member may roll back until the group's level has risen, and no call has had a new case until then.

@@ -1,3 +1,4 @@
+import Distributed
 import FoundationEssentials
 
 /// Determines the encoded shapes of types and of their nested types.
@@ -7,8 +8,8 @@ package final class TypeDescriber {
     private(set) var samples: [String: [UInt8]] = [:]
     /// The names of the cases of each enum with raw values.
     package private(set) var caseNames: [String: [String]] = [:]
-    /// The types of the references to other groups.
-    package private(set) var references: [any ActorReferring.Type] = []
+    /// The types of the references to actors.
+    package private(set) var references: [Any.Type] = []
     /// The types that could be described only in part, each with the place at which its description ends.
     package private(set) var partialTypes: [String] = []
     private var names: [ObjectIdentifier: String] = [:]
@@ -21,6 +22,7 @@ package final class TypeDescriber {
     package func describe(_ type: Any.Type) -> String {
         // Both have one encoding, so a release may replace one by the other.
         if type == Blob.self { return describe([UInt8].self) }
+        if noteReference(type) { return describe(ActorID.self) }
         let id = ObjectIdentifier(type)
         if let known = names[id] { return known }
         visited.append(type)
@@ -52,13 +54,21 @@ package final class TypeDescriber {
         if case .rawValues? = shapes[name], let enumeration = type as? any RawRepresentable.Type {
             caseNames[name] = Self.caseNames(of: enumeration)
         }
-        if let reference = type as? any ActorReferring.Type { references.append(reference) }
+        // A collection such as `Deque` reveals no shape.
+        if let sequence = type as? any Sequence.Type { _ = noteReference(sequence.elementType) }
         if case .fields(let fields, isWhole: false)? = shapes[name] {
             partialTypes.append(fields.last.map { "\(name), after the field \"\($0.name)\"" } ?? "\(name), all fields")
         } else if shapes[name] == nil, EnumCases.count(of: type) != nil {
             partialTypes.append("\(name), all cases")
         }
         return name
+    }
+
+    /// Returns true, and records the type, if it is a reference to an actor.
+    private func noteReference(_ type: Any.Type) -> Bool {
+        guard (type as? any DistributedActor.Type)?.referenceSystem != nil else { return false }
+        if !references.contains(where: { $0 == type }) { references.append(type) }
+        return true
     }
 
     private static func caseNames<T: RawRepresentable>(of type: T.Type) -> [String]? {
@@ -191,6 +201,10 @@ package final class TypeDescriber {
 }
 
 // MARK: - Containers
+
+extension Sequence {
+    fileprivate static var elementType: Any.Type { Element.self }
+}
 
 private protocol OptionalType {
     static var wrapped: Any.Type { get }

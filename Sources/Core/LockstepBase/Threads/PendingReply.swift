@@ -216,10 +216,10 @@ package struct ReplyOutcome: @unchecked Sendable {
 
     package init(error: any Error) { self.error = error }
 
-    /// Creates an outcome whose result the caller decodes.
+    /// Creates an outcome whose result the caller decodes, in the ``ReferenceScope`` that this thread is in.
     package init(encoded bytes: [UInt8]) {
         error = nil
-        result.put(ReplySlot.Encoded(bytes: bytes))
+        result.put(ReplySlot.Encoded(bytes: bytes, scope: .current))
     }
 
     fileprivate init(error: (any Error)?, result: ReplySlot) {
@@ -269,7 +269,10 @@ struct ReplySlot {
     }
 
     /// The result of a replica in another process.
-    fileprivate struct Encoded { let bytes: [UInt8] }
+    fileprivate struct Encoded {
+        let bytes: [UInt8]
+        let scope: ReferenceScope?
+    }
 
     /// Returns the value, or throws if it has another type.
     @inlinable @inline(__always)
@@ -280,7 +283,11 @@ struct ReplySlot {
         if holds(Encoded.self) {
             if Value.self == Void.self, let nothing = () as? Value { return nothing }
             func decode<Decoded: Decodable>(_: Decoded.Type) throws -> Value? {
-                try WireReader.value(in: (get() as Encoded).bytes) as Decoded as? Value
+                let encoded: Encoded = get()
+                guard let scope = encoded.scope else {
+                    return try WireReader.value(in: encoded.bytes) as Decoded as? Value
+                }
+                return try scope.value(in: encoded.bytes) as Decoded as? Value
             }
             if let type = Value.self as? any Decodable.Type, let value = try decode(type) { return value }
         }

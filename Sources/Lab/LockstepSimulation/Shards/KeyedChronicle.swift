@@ -21,7 +21,7 @@ distributed actor KeyedChronicle {
         if byTimer {
             try after(.milliseconds(5)).add(number, to: keys)
         } else {
-            try call(ShardedReference<KeyedChronicle>(ShardWorkload.family)).add(number, to: keys)
+            try call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
         }
     }
 
@@ -54,7 +54,7 @@ enum SecondRelease {
             if byTimer {
                 try after(.milliseconds(5)).add(number, to: keys)
             } else {
-                try call(ShardedReference<KeyedChronicle>(ShardWorkload.family)).add(number, to: keys)
+                try call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
             }
         }
 

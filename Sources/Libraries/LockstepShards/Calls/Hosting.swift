@@ -79,6 +79,7 @@ extension Node {
     ) async throws where Replica.Sharded: ShardedHandle<Replica> {
         _ = try await Shards<Replica>.concurrently(shards) { shard in
             try await self.checkRelease(of: family.shard(shard)) { system in
+                system.nameInstance(family)
                 let actor = try make(system)
                 Shard.attach(actor, to: family, at: shard, ShardTuning())
                 return actor
@@ -127,6 +128,14 @@ extension Client {
     }
 }
 
+extension Client: ShardOpening {
+    package func route(to name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws
+        -> any ReferenceRoute
+    {
+        ShardRoute<DynamicActor>(try await open(name, schema, keepingSessions: keepingSessions), schema)
+    }
+}
+
 extension Shards where Replica.Sharded: ShardedHandle<Replica> {
     package typealias Make = @Sendable (LockstepSystem) throws -> Replica
 
@@ -152,6 +161,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
             options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { system in
+                system.nameInstance(name)
                 let actor = try make(system)
                 Shard.attach(actor, to: name, at: shard, tuning)
                 return actor
@@ -172,8 +182,14 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         }
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
         try await groups.open(first: existing() ?? count)
-        Task.detached { await follow(map, groups, firstCount: count) }
-        return Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
+        let shards = Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
+        let route = ShardRoute(shards, Replica.schema)
+        map.group.nodeReferences?.add(route, named: name)
+        Task.detached {
+            await follow(map, groups, firstCount: count)
+            map.group.nodeReferences?.remove(route, named: name)
+        }
+        return shards
     }
 
     /// Lets the map begin, hosts each further shard that it asks for, and checks the shards after a restore. Runs until the node leaves.

@@ -2,6 +2,9 @@ import Synchronization
 
 /// The means to reach the shards of an actor, without its type. A generic router would be several times slower.
 protocol ShardLinks: Sendable {
+    /// The scope in which results are decoded.
+    var referenceScope: ReferenceScope { get }
+
     /// Returns the shard of each slot, as the map knows it.
     func layout(by deadline: Int64) async throws -> SlotLayout
 
@@ -29,6 +32,8 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         case open(Group<Replica>, isUsed: Bool)
     }
 
+    let actorSystem: LockstepSystem
+    let referenceScope: ReferenceScope
     private let openShard: Open
     private let openMap: @Sendable () async throws -> ShardMap.Handle
     private let map: Mutex<ShardMap.Handle>
@@ -36,6 +41,8 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 
     init(map: ShardMap.Handle, openMap: @escaping @Sendable () async throws -> ShardMap.Handle, _ open: @escaping Open)
     {
+        actorSystem = map.group.actorSystem
+        referenceScope = map.group.referenceScope
         self.map = Mutex(map)
         self.openMap = openMap
         openShard = open

@@ -378,7 +378,9 @@ final class ShardRouter: Sendable {
     /// Returns the outcomes that some tickets have. A result that is too large fails only its own call.
     private func fetch(_ tickets: [Int64], from shard: Int) async throws -> [(Int64, ReplyOutcome)] {
         do {
-            return try await links.outcomes(of: tickets, at: shard).map { ($0.ticket, ReplyOutcome($0.outcome)) }
+            return try await links.outcomes(of: tickets, at: shard).map {
+                ($0.ticket, ReplyOutcome($0.outcome, in: links.referenceScope))
+            }
         } catch let error as LockstepError where error.code == .resultTooLarge {
             guard tickets.count > 1 else { return tickets.map { ($0, ReplyOutcome(error: error)) } }
             let half = tickets.count / 2

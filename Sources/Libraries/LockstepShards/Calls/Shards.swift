@@ -222,7 +222,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             }
             wanted = [:]
             for ((shard, slots), answer) in zip(questions, answers) {
-                if let outcome = answer.outcome { results.append(try ReplyOutcome(outcome).value()) }
+                if let outcome = answer.outcome {
+                    results.append(try ReplyOutcome(outcome, in: groups.referenceScope).value())
+                }
                 let missing = slots.subtracting(RangeSet(answer.covered))
                 for (owner, owned) in answer.pointers?.slotsByShard ?? [shard: missing] {
                     let next = owned.intersection(missing)

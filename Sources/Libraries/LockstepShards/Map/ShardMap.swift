@@ -96,14 +96,14 @@ distributed actor ShardMap {
     private func send(_ content: ShardMessage.Content, to shard: Int) throws {
         sent[shard] += 1
         let message = ShardMessage(from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content)
-        try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.shard(shard))
+        try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.group.shard(shard))
     }
 
     // MARK: - Resizing
 
     /// Begins to move slots until `count` shards have equal shares.
     distributed func resize(to count: Int, among members: Int) throws {
-        if let reason = state.halt { throw LockstepError.inconsistent(id, reason) }
+        if let reason = state.halt { throw LockstepError.inconsistent(id.group, reason) }
         guard epoch > 0, (1...Self.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // A slot's next move is ordered only after its last move is complete.
         guard orders.isEmpty else {

@@ -11,13 +11,16 @@ struct PythonModule {
         let parameters: [(name: String, annotation: String)]
         let result: String
 
-        func definition(isAsync: Bool, summary: String) -> String {
+        /// - Parameter isByKey: True for a method of one key's actor, which has the first argument already.
+        func definition(isAsync: Bool, isByKey: Bool, summary: String) -> String {
+            let parameters = parameters.dropFirst(isByKey ? 1 : 0)
+            let call = isByKey ? "self._group._call(\(constant), self._key" : "self._call(\(constant)"
             let heading = parameters.map { ", \($0): \($1)" }.joined()
             let arguments = parameters.map { ", \($0.name)" }.joined()
             return """
                     \(isAsync ? "async " : "")def \(name)(self\(heading)) -> \(result):
                         \"""\(summary)\"""
-                        return \(isAsync ? "await " : "")self._call(\(constant)\(arguments))
+                        return \(isAsync ? "await " : "")\(call)\(arguments))
                 """
         }
     }
@@ -80,21 +83,52 @@ struct PythonModule {
         var names = PythonNames(reserving: ["builtins", "changes", "outcome", "reading", "wire", "within"])
         let methods = actor.methods.map { describe($0, of: actor, prefix: constant, &names, &constants) }
         sections.append(constants.joined(separator: "\n"))
+        let byKey = methods.filter(\.source.takesKey)
         for isAsync in [false, true] {
+            let className = isAsync ? types.names.take("Async" + name) : name
             let heading = """
-                class \(isAsync ? types.names.take("Async" + name) : name)(lockstep.\(isAsync ? "Async" : "")Group[\(change)]):
+                class \(className)(lockstep.\(isAsync ? "Async" : "")Group[\(change)]):
                     \"""The actor `\(schema.type)`\(isAsync ? ", for asyncio" : ""). `client.group` opens "\(actor.group)" by default.\"""
 
                     _actor = \(constant)
                 """
-            let definitions = methods.map { method in
+            var definitions = methods.filter { !$0.source.takesKey }.map { method in
                 let place =
                     !actor.isSharded ? "" : method.source.keys == nil ? " in every shard" : " in the shard of its keys"
                 return method.definition(
-                    isAsync: isAsync, summary: "Runs the \(method.source.kind) `\(method.source.name)`\(place).")
+                    isAsync: isAsync, isByKey: false,
+                    summary: "Runs the \(method.source.kind) `\(method.source.name)`\(place).")
+            }
+            if let key = byKey.first?.parameters.first?.annotation {
+                definitions.append(addClass(forKey: key, of: className, byKey, isAsync: isAsync))
             }
             sections.append(([heading] + definitions).joined(separator: "\n\n"))
         }
+    }
+
+    /// Adds the class for the actor of one key, and returns the subscript of the class `owner`, which makes its instances.
+    private mutating func addClass(forKey key: String, of owner: String, _ methods: [Method], isAsync: Bool) -> String {
+        let name = types.names.take(owner + "ByKey")
+        let heading = """
+            class \(name):
+                \"""The actor of one key in `\(owner)`.\"""
+
+                def __init__(self, group: \(owner), key: \(key)) -> None:
+                    self._group = group
+                    self._key = key
+            """
+        let definitions = methods.map {
+            $0.definition(isAsync: isAsync, isByKey: true, summary: "Runs the \($0.source.kind) `\($0.source.name)`.")
+        }
+        sections.append(([heading] + definitions).joined(separator: "\n\n"))
+        return """
+                # Python would otherwise iterate over the keys 0, 1, 2 and so on, without an end.
+                __iter__ = None
+
+                def __getitem__(self, key: \(key)) -> \(name):
+                    \"""Returns the actor of a key. Nothing is sent until a method is called.\"""
+                    return \(name)(self, key)
+            """
     }
 
     private mutating func describe(
@@ -112,7 +146,10 @@ struct PythonModule {
         var parameterNames = PythonNames(reserving: ["self"])
         let swiftNames = method.parameterNames ?? method.signature.dropLast().indices.map { "_\($0)" }
         let parameters = zip(swiftNames, method.signature).map {
-            (name: parameterNames.take($0.snakeCased), annotation: types.annotation(of: $1, in: actor.schema))
+            (
+                name: $0 == "self" && method.takesKey ? "the key" : parameterNames.take($0.snakeCased),
+                annotation: types.annotation(of: $1, in: actor.schema)
+            )
         }
         var result = types.annotation(of: method.signature.last ?? "Void", in: actor.schema)
         if actor.isSharded, method.keys == nil, result != "None" { result = types.list(of: result) }

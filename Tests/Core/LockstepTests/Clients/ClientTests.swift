@@ -299,7 +299,7 @@ struct ClientTests {
         let client = try await cluster.connect()
         let ledger = try await client.group(Ledger.self, "ledger")
         var ahead = CallArguments()
-        let method = try #require(try ledgers[0].group.channel.method(named: "note(_:)"))
+        let method = try #require(try ledgers[0].group.channel.method(ActorSchema.number(of: "note(_:)")))
         let tomorrow = Timestamp(nanoseconds: lockstep_realtime_ns()) + .seconds(86_400)
         ahead.begin(CallHeader(.call, method: method.number, stamp: tomorrow.nanoseconds))
         try ahead.add("tomorrow")

@@ -37,6 +37,9 @@ package struct ClientRequestHandler: Sendable {
                 try await order(.alive(key), try registry.channel(to: group), number, reply)
             case .close(let group, let key):
                 try await order(.close(key), try registry.channel(to: group), number, reply)
+            case .schema(let group):
+                let schema = WireWriter.bytes(ofPlain: try registry.channel(to: group).schema)
+                reply(.answer(number, ClientAnswer(version: 0, outcome: .result(schema))))
             case .outcome(let group, let call): try findOutcome(of: call, in: group, number, reply)
             }
         } catch {

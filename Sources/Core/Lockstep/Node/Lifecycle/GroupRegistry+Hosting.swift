@@ -20,8 +20,10 @@ extension GroupRegistry {
             options.execution == .dedicatedThread
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
         try await publish(channel) {
-            let first = try self.make(channel.queue, thread, make)
-            let log = try await openLog(of: channel, first) { try self.make(channel.queue, thread, make) }
+            let first = try self.make(channel.queue, thread, channel.schema, make)
+            let log = try await openLog(of: channel, first) {
+                try self.make(channel.queue, thread, channel.schema, make)
+            }
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
             warnOfNestedCollections(in: first, logger)
@@ -29,8 +31,8 @@ extension GroupRegistry {
                 group: group, queue: channel.queue, registry: self, attemptsMax: options.effectAttemptsMax,
                 wantsResults: Replica.self is any ResultAware.Type,
                 logger: logger
-            ) { effect, id in
-                try await perform(try WireReader.value(in: effect), id)
+            ) { [scope = references.scope] effect, id in
+                try await perform(try scope.value(in: effect), id)
             }
             let replica: @Sendable () -> ActorReplica<Replica> = { [self, logger] in
                 let poller = channel.queue.poller
@@ -42,7 +44,7 @@ extension GroupRegistry {
                 let replica = ActorReplica(
                     first, channel.queue, driver, options: options, progress: progress, logger: logger
                 ) {
-                    try self.make(channel.queue, thread, make)
+                    try self.make(channel.queue, thread, channel.schema, make)
                 }
                 replica.crashNote = log?.crashNote
                 if options.savesEvidence { replica.evidence = EvidenceFile(of: group, configuration) }
@@ -168,12 +170,13 @@ extension GroupRegistry {
     func replayedActor<Replica: ReplicatedActor>(
         of channel: CallChannel, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) -> ReplayedActor {
-        ReplayedActor(group: channel.group, schema: channel.schema) { [self, queue = channel.queue] thread in
+        ReplayedActor(group: channel.group, schema: channel.schema) {
+            [self, queue = channel.queue, schema = channel.schema] thread in
             let worker = EffectWorker(
                 group: queue.group, queue: queue, registry: self, attemptsMax: nil, logger: logger
             ) { _, _ in }
             let driver = EffectDriver(queue: queue, worker: worker, tasks: pollers.executor(of: queue.poller))
-            let instance: @Sendable () throws -> Replica = { try self.make(queue, thread, make) }
+            let instance: @Sendable () throws -> Replica = { try self.make(queue, thread, schema, make) }
             return ActorReplica(
                 try instance(), queue, driver, options: GroupOptions(), progress: PollerProgress(), logger: logger,
                 make: instance)
@@ -182,10 +185,13 @@ extension GroupRegistry {
 
     /// Makes an instance with an actor system of its own.
     private func make<Replica: ReplicatedActor>(
-        _ queue: SendQueue, _ thread: DedicatedThread?, _ make: (LockstepSystem) throws -> Replica
+        _ queue: SendQueue, _ thread: DedicatedThread?, _ schema: ActorSchema,
+        _ make: (LockstepSystem) throws -> Replica
     ) throws -> Replica {
         let group = queue.group
-        let system = LockstepSystem(self, hosting: group, on: queue.poller, in: thread, publishingTo: queue.changes)
+        let system = LockstepSystem(
+            self, hosting: group, on: queue.poller, in: thread, publishingTo: queue.changes,
+            referencing: schema.local.references)
         let replica = try make(system)
         guard replica.actorSystem === system, system.hasHosted else { throw Self.madeElsewhere(group) }
         return replica

@@ -252,6 +252,7 @@ final class NodeLifecycle: Sendable {
 
     /// Goes on as another incarnation; false if the node is to leave.
     private func move(to next: Incarnation) async -> Bool {
+        next.registry.inheritReferences(of: incarnation.registry)
         let before = state.withLock { state -> State? in
             guard !state.isLeaving else { return nil }
             defer { state.incarnation = next }

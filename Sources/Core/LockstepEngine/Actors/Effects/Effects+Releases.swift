@@ -2,15 +2,17 @@
 extension Effects {
     /// Throws ``LockstepError/Code/schemaMismatch`` if this release cannot run a pending timer, or call of another group.
     ///
-    /// - Parameter hosted: Returns the schema of a group that this node hosts already.
-    func checkCalls(_ check: CallCheck, hosted: (GroupID) -> ActorSchema?) throws {
+    /// - Parameters:
+    ///   - targets: Returns the schemas of the actors that this actor refers to.
+    ///   - hosted: Returns the schema of a group that this node hosts already.
+    func checkCalls(_ check: CallCheck, targets: () -> [ActorSchema], hosted: (GroupID) -> ActorSchema?) throws {
         for timer in timers.all {
             guard let header = timer.call.withUnsafeBytes({ CallHeader($0) }) else { continue }
             try check.require(header.method, Array(timer.call.dropFirst(CallHeader.size)), of: "a pending timer")
         }
         guard outbox.callCount > 0 else { return }
         let ownMethods = check.schema.methodsByNumber
-        let referenced = check.schema.local.references.map { CallCheck($0.targetSchema) } + [check]
+        let referenced = targets().map { CallCheck($0) } + [check]
         try outbox.forEachTarget { group, calls in
             let targets = hosted(group).map { [CallCheck($0)] } ?? referenced
             for pending in calls {

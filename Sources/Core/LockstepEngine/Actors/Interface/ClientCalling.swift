@@ -3,6 +3,10 @@
 /// Each `timeout` is in nanoseconds, and `Int64.max` stands for ``callTimeout``.
 package protocol ClientCalling: AnyObject, Sendable {
     var group: GroupID { get }
+    /// The client's actor system.
+    var actorSystem: LockstepSystem { get }
+    /// The scope in which results are decoded.
+    var referenceScope: ReferenceScope { get }
     /// The name of the client.
     var clientName: String { get }
     /// The time limit of the client's calls.

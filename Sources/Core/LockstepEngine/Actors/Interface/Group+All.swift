@@ -8,7 +8,7 @@ extension Group {
     public nonisolated(nonsending) func askAll<Value: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Answer<Value>] {
-        try await answers(method, arguments) { try WireReader.value(in: $0) }
+        try await answers(method, arguments) { try referenceScope.value(in: $0) }
     }
 
     /// Runs a method without a result on every replica, and returns each member's answer, in rank order.

@@ -72,7 +72,7 @@ extension StateWaiter {
             do {
                 if let value = try value(Replica.Queries(QueriedReplica(actor))) { reply.succeed(value) }
             } catch {
-                reply.fail(error)
+                reply.fail(withoutReplicas: error)
             }
         }
     }

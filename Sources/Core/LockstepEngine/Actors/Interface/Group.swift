@@ -208,7 +208,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func updateAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try WireReader.value(in: try await way.client.send(method, within: timeout, arguments).result())
+        try referenceScope.value(in: try await way.client.send(method, within: timeout, arguments).result())
     }
 
     @usableFromInline
@@ -222,7 +222,9 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func beginAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Result> {
-        Call(try await way.client.begin(method, within: timeout, arguments)) { try WireReader.value(in: $0) }
+        Call(try await way.client.begin(method, within: timeout, arguments)) { [referenceScope] in
+            try referenceScope.value(in: $0)
+        }
     }
 
     @usableFromInline
@@ -241,9 +243,10 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             let channel = channel.current
             return try await channel.queue.outcome(of: try channel.ask(method, consistency, within: timeout, arguments))
         case .client(let client):
-            return try WireReader.value(in: try await client.ask(nil, method, consistency, within: timeout, arguments))
+            return try referenceScope.value(
+                in: try await client.ask(nil, method, consistency, within: timeout, arguments))
         case .past(.client(let client), let point):
-            return try WireReader.value(in: try await client.ask(method, at: point, within: timeout, arguments))
+            return try referenceScope.value(in: try await client.ask(method, at: point, within: timeout, arguments))
         case .past(let present, let point):
             let channel = try present.channel
             return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)

@@ -28,7 +28,7 @@ public struct GroupMember<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func ask<Value: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Value {
-        try await group.ask(member, method, arguments) { try WireReader.value(in: $0) }
+        try await group.ask(member, method, arguments) { try group.referenceScope.value(in: $0) }
     }
 
     /// Runs a query or a direct method without a result at the member.

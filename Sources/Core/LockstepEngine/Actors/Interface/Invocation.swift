@@ -1,33 +1,28 @@
 import Distributed
 
-/// Encodes the arguments of a call through an actor reference as they are recorded.
+/// Collects the arguments of a call through an actor reference.
 public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
     /// Arguments can be encoded and cross threads.
     public typealias SerializationRequirement = any Codable & Sendable
 
-    var arguments = CallArguments()
+    /// The values stay unencoded, because only the actor's schema says which are keys.
+    var arguments: [any Codable & Sendable] = []
 
-    /// Replicated methods are not generic.
+    /// Accepts only the `Self` of a protocol: replicated methods are not generic.
     public mutating func recordGenericSubstitution<T>(_ type: T.Type) throws {
+        if type is any DistributedActor.Type { return }
         throw LockstepError(.unsupported, "Replicated methods cannot be generic. Use concrete types.")
     }
 
-    /// Encodes the next argument.
+    /// Records the next argument.
     public mutating func recordArgument<Value: Codable & Sendable>(_ argument: RemoteCallArgument<Value>) throws {
-        do {
-            try arguments.add(argument.value)
-        } catch {
-            throw LockstepError(
-                .encodingFailed, "The argument \"\(argument.name)\" cannot be encoded, so nothing was sent: \(error)",
-                cause: error
-            )
-        }
+        arguments.append(argument.value)
     }
 
-    /// Nothing to record: the result never leaves the process.
+    /// Nothing to record: the call gets the type of the result too.
     public mutating func recordReturnType<R: Codable & Sendable>(_ type: R.Type) throws {}
 
-    /// Nothing to record: errors never leave the process.
+    /// Nothing to record: an error brings its own type.
     public mutating func recordErrorType<E: Error>(_ type: E.Type) throws {}
 
     /// Nothing left to do.

@@ -3,16 +3,16 @@ import LockstepFabric
 import Logging
 import Synchronization
 
-/// The distributed actor system of replicated actors: an identity is a group, and a call through a resolved
-/// reference is an ordered multicast.
+/// The distributed actor system of replicated actors: a node and a client each have one. An update through a
+/// reference runs on every replica.
 ///
 /// ```swift
 /// let inventory = try Inventory.resolve(id: "inventory", using: node.actorSystem)
 /// try await inventory.receive(5, of: "bolt")   // on every replica, also where one lives in this process
 /// ```
 public final class LockstepSystem: DistributedActorSystem {
-    /// An actor's identity is its group.
-    public typealias ActorID = GroupID
+    /// An actor's identity is its group, and perhaps a key.
+    public typealias ActorID = LockstepBase.ActorID
     /// Arguments and results can be encoded and cross threads.
     public typealias SerializationRequirement = any Codable & Sendable
     /// Collects the arguments of a call.
@@ -22,9 +22,16 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Not used: results go straight to the caller's task.
     public typealias ResultHandler = LockstepResultHandler
 
-    private let registry: GroupRegistry
+    /// Returns the directory through which references are called; nil if its node or client is gone.
+    let directory: @Sendable () -> (any ReferenceDirectory)?
+    /// The types of the references in the schema of the replica.
+    let referencedTypes: [Any.Type]
+    /// The scope in which the replica runs; nil if its schema has no references.
+    let referenceScope: ReferenceScope?
+    // The registry, the poller and the running call are nil in a system that only calls references, and so runs no replica.
+    private let registry: GroupRegistry!
     /// The poller that runs the replica, unless the replica has a dedicated thread.
-    private let poller: Poller
+    private let poller: Poller!
     private let dedicatedThread: DedicatedThread?
     /// The feed to which the replica publishes; nil for a system without one.
     private let changes: ChangeFeed?
@@ -32,10 +39,8 @@ public final class LockstepSystem: DistributedActorSystem {
     private let hosting: Mutex<GroupID?>
     /// False for the system of a node, with which references are resolved.
     private let isOfReplica: Bool
-    /// Full names of methods by Swift's identifier of a target, which is costly to parse.
-    private let methods = Mutex<[String: String]>([:])
     /// The context and effects of the running call. Only the replica's thread accesses them.
-    private nonisolated(unsafe) let running: ThreadBound<Running>
+    private nonisolated(unsafe) let running: ThreadBound<Running>!
 
     private struct Running {
         var context: UpdateContext
@@ -62,8 +67,12 @@ public final class LockstepSystem: DistributedActorSystem {
     package init(
         _ registry: GroupRegistry, hosting: GroupID? = nil, on poller: Poller? = nil,
         in dedicatedThread: DedicatedThread? = nil,
-        publishingTo changes: ChangeFeed? = nil
+        publishingTo changes: ChangeFeed? = nil, referencing referencedTypes: [Any.Type] = []
     ) {
+        let references = registry.references
+        directory = { references }
+        self.referencedTypes = referencedTypes
+        referenceScope = referencedTypes.isEmpty ? nil : references.scope
         self.registry = registry
         self.changes = changes
         self.poller = poller ?? registry.pollers.first
@@ -73,6 +82,20 @@ public final class LockstepSystem: DistributedActorSystem {
         let view = registry.view
         let context = UpdateContext(view: view, group: hosting ?? GroupID(""))
         running = ThreadBound(Running(context: context, replicas: view.members, place: view.rank))
+    }
+
+    /// Creates a system that only calls references.
+    package init(directory: @escaping @Sendable () -> (any ReferenceDirectory)?) {
+        self.directory = directory
+        referencedTypes = []
+        referenceScope = nil
+        registry = nil
+        poller = nil
+        dedicatedThread = nil
+        changes = nil
+        hosting = Mutex(nil)
+        isOfReplica = false
+        running = nil
     }
 
     // MARK: - The call that runs
@@ -123,7 +146,8 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
         changes.append(
-            change, size: WireWriter.size(of: change), version: running.value.context.version, for: clients)
+            ReferenceScope.handingOut(change), size: WireWriter.size(of: change),
+            version: running.value.context.version, for: clients)
     }
 
     private func checkMayLeave() {
@@ -232,7 +256,9 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.effects = try Effects(from: reader)
         if let check = reader.callCheck {
             let hosted = registry.hosted
-            try running.value.effects.checkCalls(check) { group in hosted.first { $0.group == group }?.schema }
+            try running.value.effects.checkCalls(check, targets: check.schema.targetSchemas) { group in
+                hosted.first { $0.group == group }?.schema
+            }
         }
         running.value.lastChanges = try reader.read(Self.lastChangesName, or: .init(version: context.version))
         running.value.context = context
@@ -252,22 +278,39 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.context.begin(stamp: header.stamp, position: position, callerPlace: place)
         running.value.leftCount = 0
         running.value.phase = .update
+        enterScope()
     }
 
     func begin(_ view: GroupView) {
         running.value.context.begin(view)
         running.value.leftCount = 0
         running.value.phase = .update
+        enterScope()
     }
 
     func beginQuery(from place: Int) {
         running.value.context.beginQuery(callerPlace: place)
         running.value.phase = .query
+        enterScope()
     }
 
-    func end() { running.value.phase = .outside }
+    func end() {
+        running.value.phase = .outside
+        if referenceScope != nil { ReferenceScope.current = nil }
+    }
+
+    @inline(__always)
+    private func enterScope() {
+        if let referenceScope { ReferenceScope.current = referenceScope }
+    }
 
     // MARK: - DistributedActorSystem
+
+    /// The group of the replica.
+    package var group: GroupID { running.value.context.group }
+
+    /// Gives the instance that is about to be made the name of its sharded actor as its ID, so that `self` refers to all shards.
+    package func nameInstance(_ name: GroupID) { hosting.withLock { if $0 != nil { $0 = name } } }
 
     /// True once the instance that this system was made for exists.
     package var hasHosted: Bool { hosting.withLock { $0 == nil } }
@@ -284,115 +327,23 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Returns nil, never a local instance: calls always go through the group.
     ///
-    /// - Throws: ``LockstepError/Code/groupNotHosted``, or ``LockstepError/Code/schemaMismatch`` for another type.
-    public func resolve<Act: DistributedActor>(id: GroupID, as type: Act.Type) throws -> Act?
-    where Act.ID == GroupID {
-        _ = try channel(to: id, as: type)
-        return nil
-    }
+    /// The method never fails, because decoding must not depend on what a member hosts. A call reports a missing group.
+    public func resolve<Act: DistributedActor>(id: ActorID, as type: Act.Type) -> Act? where Act.ID == ActorID { nil }
 
     /// Names the instance that `host` makes. An instance that is made elsewhere belongs to no group.
-    public func assignID<Act: DistributedActor>(_ type: Act.Type) -> GroupID where Act.ID == GroupID {
+    public func assignID<Act: DistributedActor>(_ type: Act.Type) -> ActorID where Act.ID == ActorID {
         hosting.withLock { hosting in
             defer { hosting = nil }
-            return hosting ?? GroupID("")
+            return ActorID(hosting ?? GroupID(""))
         }
     }
 
     /// Nothing to do: `host` registers the instance.
-    public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == GroupID {}
+    public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == ActorID {}
 
     /// Nothing to do: a group outlives its instances.
-    public func resignID(_ id: GroupID) {}
+    public func resignID(_ id: ActorID) {}
 
     /// Begins a call.
     public func makeInvocationEncoder() -> LockstepInvocationEncoder { LockstepInvocationEncoder() }
-
-    /// Runs a method of the group and returns the result of this node's replica.
-    public func remoteCall<Act, Err, Res>(
-        on actor: Act, target: RemoteCallTarget, invocation: inout LockstepInvocationEncoder,
-        throwing: Err.Type, returning: Res.Type
-    ) async throws -> Res
-    where Act: DistributedActor, Act.ID == GroupID, Err: Error, Res: Codable & Sendable {
-        let (channel, method) = try find(target, of: actor)
-        return try await channel.queue.outcome(of: begin(invocation, to: channel, method))
-    }
-
-    /// Runs a method of the group that has no result.
-    public func remoteCallVoid<Act, Err>(
-        on actor: Act, target: RemoteCallTarget, invocation: inout LockstepInvocationEncoder, throwing: Err.Type
-    ) async throws where Act: DistributedActor, Act.ID == GroupID, Err: Error {
-        let (channel, method) = try find(target, of: actor)
-        try await channel.queue.outcome(of: begin(invocation, to: channel, method), as: Void.self)
-    }
-
-    private func begin(
-        _ invocation: LockstepInvocationEncoder, to channel: CallChannel, _ method: ActorSchema.Method
-    ) async throws -> PendingReply {
-        let arguments: (inout CallArguments) -> Void = { $0.add(encoded: invocation.arguments) }
-        switch method.kind {
-        case .update: return try await channel.trySend(method.number, isAwaited: false, arguments).reply()
-        case .query: return try channel.ask(method.number, .linearizable, arguments)
-        case .direct:
-            throw LockstepError(
-                .unsupported,
-                "\(method.name) is a direct method, so it needs a member: call it through the handle's `on` or `next`."
-            )
-        }
-    }
-
-    private func find<Act: DistributedActor>(
-        _ target: RemoteCallTarget, of actor: Act
-    ) throws(LockstepError) -> (CallChannel, ActorSchema.Method) where Act.ID == GroupID {
-        let channel = try channel(to: actor.id, as: Act.self)
-        let name = self.name(of: target)
-        if let method = channel.method(named: name) { return (channel, method) }
-        throw LockstepError(
-            .unsupported,
-            Act.hasOverloads(of: name)
-                ? "\(target) is overloaded: call it through the group's handle."
-                : "\(target) is not a replicated method: declare it in the body of the actor."
-        )
-    }
-
-    private func channel<Act: DistributedActor>(
-        to id: GroupID, as type: Act.Type
-    ) throws(LockstepError) -> CallChannel {
-        guard let replicated = type as? any ReplicatedActor.Type else {
-            throw LockstepError(.unsupported, "\(type) is not replicated. Put @Replicated before its declaration.")
-        }
-        return try registry.channel(to: id, as: replicated)
-    }
-
-    private func name(of target: RemoteCallTarget) -> String {
-        let identifier = target.identifier
-        return methods.withLock { methods in
-            if let known = methods[identifier] { return known }
-            let name = methodName(inTarget: "\(target)")
-            methods[identifier] = name
-            return name
-        }
-    }
-}
-
-extension DistributedActor {
-    fileprivate static func hasOverloads(of name: String) -> Bool {
-        guard let schema = (self as? any ReplicatedActor.Type)?.schema else { return false }
-        return schema.methods.count(where: { $0.name == name }) > 1
-    }
-}
-
-/// Returns the method in Swift's description of a target: `receive(_:of:)` in `Shop.Inventory.receive(_:of:)`.
-func methodName(inTarget description: String) -> String {
-    var start = description.startIndex
-    var isQuoted = false
-    for index in description.indices {
-        switch description[index] {
-        case "`": isQuoted.toggle()
-        case "." where !isQuoted: start = description.index(after: index)
-        case "(" where !isQuoted: return description[start...].filter { $0 != "`" }
-        default: break
-        }
-    }
-    return String(description[start...])
 }

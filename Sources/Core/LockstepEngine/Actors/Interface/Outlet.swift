@@ -9,9 +9,9 @@ public struct Outlet: Sendable {
 
     package init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
 
-    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
+    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ group: GroupID) {
         // The name of the type in the schema, without the work of making the schema.
-        self.init(system, target.group, actorType: _typeName(Target.self, qualified: false))
+        self.init(system, group, actorType: _typeName(Target.self, qualified: false))
     }
 
     init(_ system: LockstepSystem, _ group: GroupID, actorType: String) {
@@ -77,24 +77,4 @@ extension LockstepSystem {
 public protocol DeferredCalls: Sendable {
     /// Creates a value that encodes calls for an outlet.
     init(_ outlet: Outlet)
-}
-
-/// A typed reference through which updates call a group. It may be a constant or part of the state.
-///
-/// ```swift
-/// let ledger = GroupReference<Ledger>("ledger")
-/// ```
-public struct GroupReference<Target: ReplicatedActor>: Sendable, Hashable, Codable, ExpressibleByStringLiteral {
-    /// The group's name.
-    public let group: GroupID
-
-    /// Refers to a group, which need not exist yet.
-    public init(_ group: GroupID) { self.group = group }
-
-    /// Refers to a group, which need not exist yet.
-    public init(stringLiteral name: String) { group = GroupID(name) }
-}
-
-extension GroupReference: ActorReferring {
-    package static var targetSchema: ActorSchema { Target.schema }
 }

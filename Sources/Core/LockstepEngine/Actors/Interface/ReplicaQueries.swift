@@ -19,7 +19,7 @@ public struct QueriedReplica<Replica: ReplicatedActor> {
     /// Runs a query.
     public func ask<Value>(_ query: (isolated Replica) throws -> Value) rethrows -> Value {
         replica.actorSystem.checkAsked()
-        return try replica.inIsolation(query)
+        return ReferenceScope.handingOut(try replica.inIsolation(query))
     }
 }
 

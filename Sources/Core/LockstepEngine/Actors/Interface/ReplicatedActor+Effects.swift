@@ -31,13 +31,18 @@ extension ReplicatedActor {
     /// Leaves a call of another group. It runs there once, after the calls that this group left for it before.
     ///
     /// ```swift
-    /// try call(ledger).post(amount)
+    /// try call(Ledger.self, "ledger").post(amount)
     /// ```
     ///
     /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
     /// the result. Only an update may leave a call.
-    public func call<Target: ReplicatedActor>(_ group: GroupReference<Target>) -> Target.Deferred {
-        Target.Deferred(Outlet(actorSystem, group))
+    public func call<Target: ReplicatedActor>(_ type: Target.Type, _ group: GroupID) -> Target.Deferred {
+        Target.Deferred(Outlet(actorSystem, type, group))
+    }
+
+    /// Leaves a call of the group that a reference names, with the guarantees of ``call(_:_:)``.
+    public func call<Target: ReplicatedActor>(_ reference: Target) -> Target.Deferred {
+        call(Target.self, reference.id.group)
     }
 
     /// Schedules an external effect. One member passes it to the closure given to `host`, and retries while the closure

@@ -7,7 +7,7 @@
 ///     private var receipts: [Int: String] = [:]
 ///
 ///     distributed func place(_ order: Int, price: Int) throws {
-///         open[try call(GroupReference<Payments>("payments")).charge(price)] = order
+///         open[try call(Payments.self, "payments").charge(price)] = order
 ///     }
 ///
 ///     func effectSucceeded(_ result: EffectResult) {

@@ -9,6 +9,7 @@ public struct SchemaBuilder {
     private var properties: [String: String] = [:]
     private var effectDefaults = EffectDefaults()
     private var keyedMaps: [KeyedMapNames] = []
+    private var calledActors: [Any.Type] = []
     private var migrationLevels: [Int] = []
 
     /// Creates an empty schema for an actor type at a level.
@@ -41,6 +42,7 @@ public struct SchemaBuilder {
             signature: (parameters + [result]).map { describer.describe($0) },
             failure: failure.map { describer.describe($0) }, keys: keys)
         method.parameters.types = parameters.compactMap { $0 as? any (Decodable & Sendable).Type }
+        method.parameters.result = result
         method.parameterNames = names
         methods.append(method)
     }
@@ -76,6 +78,9 @@ public struct SchemaBuilder {
         properties[name] = describer.describe(Value.self)
     }
 
+    /// Adds an actor that updates call by type and name.
+    public mutating func add(called actor: Any.Type) { calledActors.append(actor) }
+
     /// Adds a ``Migration(to:)``.
     public mutating func add(migrationTo level: Int) { migrationLevels.append(level) }
 
@@ -95,6 +100,7 @@ public struct SchemaBuilder {
         schema.caseNames = describer.caseNames.isEmpty ? nil : describer.caseNames
         schema.local = LocalSchema(
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
+        schema.local.calledActors = calledActors
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
         schema.migrationLevels = migrationLevels.isEmpty ? nil : migrationLevels
         return schema

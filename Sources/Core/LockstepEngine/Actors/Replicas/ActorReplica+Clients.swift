@@ -37,7 +37,7 @@ extension ActorReplica {
         case .known(let known): outcome = known
         case .settled: return pending?.fail(Self.isSettled) ?? ()
         case .tooEarly: return pending?.fail(Self.isTooEarly) ?? ()
-        case .noSession: return pending?.fail(Self.noSession(actor.id)) ?? ()
+        case .noSession: return pending?.fail(Self.noSession(actor.actorSystem.group)) ?? ()
         }
         pending?.succeed(ClientAnswer(version: version, outcome: outcome))
     }
@@ -52,16 +52,17 @@ extension ActorReplica {
             switch record {
             case .open(let nonce, let timeout):
                 let key = SessionKey(opened: version, nonce: nonce)
-                return effects.sessions.open(key, timeout: timeout, at: now) ? nil : Self.tooManySessions(actor.id)
+                return effects.sessions.open(key, timeout: timeout, at: now)
+                    ? nil : Self.tooManySessions(actor.actorSystem.group)
             case .alive(let key):
-                return effects.sessions.note(alive: key, at: now) ? nil : Self.noSession(actor.id)
+                return effects.sessions.note(alive: key, at: now) ? nil : Self.noSession(actor.actorSystem.group)
             case .close(let key): ended = effects.sessions.close(key) ? key : nil
             case .due(let key, let heard): ended = effects.sessions.expire(key, heard: heard) ? key : nil
             case .withdraw(let key, let sequence):
                 outcome = effects.sessions.withdraw(sequence, of: key)
                 return nil
             }
-            return ended == nil ? Self.noSession(actor.id) : nil
+            return ended == nil ? Self.noSession(actor.actorSystem.group) : nil
         }
         if let ended { (actor as? any ClientAware)?.note(ended: ended) }
         if let failure {

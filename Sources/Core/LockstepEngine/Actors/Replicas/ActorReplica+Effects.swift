@@ -88,7 +88,7 @@ extension ActorReplica {
             outcomes = outcomes.drop { $0.place < place }
             let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : nil
             if case .result(let bytes) = outcome ?? .result([]) {
-                aware?.note(EffectResult(id: EffectID(group: actor.id, place: place), bytes: bytes))
+                aware?.note(EffectResult(id: EffectID(group: actor.actorSystem.group, place: place), bytes: bytes))
             } else if let outcome {
                 note(outcome, of: place, on: actor)
             }
@@ -97,7 +97,7 @@ extension ActorReplica {
 
     /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
-        let id = EffectID(group: actor.id, place: place)
+        let id = EffectID(group: actor.actorSystem.group, place: place)
         if case .result(let bytes) = outcome { (actor as? any ResultAware)?.note(EffectResult(id: id, bytes: bytes)) }
         guard let failure = EffectFailure(id, outcome) else { return }
         if driver.runsEffects {

@@ -77,7 +77,7 @@
             of before: CheckedState, by method: UInt32, _ kind: ActorSchema.Method.Kind, on actor: isolated Actor
         ) -> LockstepError? {
             defer { queryCheck.value.end() }
-            let group = actor.id
+            let group = actor.actorSystem.group
             switch before {
             case .small(let hash):
                 let hasher = Self.hash(of: actor, isQuick: true)

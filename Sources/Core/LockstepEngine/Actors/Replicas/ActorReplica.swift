@@ -11,6 +11,8 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     private let make: @Sendable () throws -> Actor
     /// The actor system of `actor`.
     private(set) var system: LockstepSystem
+    /// The state that a replaced instance gets, so that it releases `self`; nil if the actor cannot store `self`.
+    private let initialState: CapturedState?
     private let restoring: ThreadBound<Restoring>
     let counts: ThreadBound<ReplicaCounts>
     private let messages = MessageBuffer()
@@ -61,13 +63,14 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     ) {
         self.actor = actor
         self.make = make
+        initialState = Self.initialState(ofSelfReferring: actor)
         system = actor.actorSystem
         restoring = ThreadBound(Restoring(oneIn: options.restoresOneIn))
         self.queue = queue
         self.driver = driver
         execution = options.execution
         self.progress = progress
-        metrics = GroupMetrics(actor.id)
+        metrics = GroupMetrics(actor.actorSystem.group)
         self.logger = logger
         counts = ThreadBound(ReplicaCounts())
         audit = ThreadBound(StateAudit(interval: options.auditInterval, leavesOut: !options.auditsAll))
@@ -75,6 +78,8 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         repairPause = options.repairPause
         watch = ThreadBound(TurnWatch())
     }
+
+    deinit { Self.releaseState(of: actor, to: initialState) }
 
     package var divergence: Divergence? { audit.value.divergence }
 
@@ -223,6 +228,9 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     /// Reads a snapshot into an instance that is not yet shared, on any thread.
     package static func read(_ snapshot: ReplicaSnapshot, into other: Actor) throws {
         defer { snapshot.finish() }
+        let outerScope = ReferenceScope.current
+        ReferenceScope.current = other.actorSystem.referenceScope
+        defer { ReferenceScope.current = outerScope }
         var reader = try snapshot.makeReader()
         reader.callCheck = snapshot.callCheck
         try other.inIsolationOfItsMaker { other in
@@ -236,6 +244,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
 
     /// Replaces the actor by another instance.
     func use(_ other: Actor) {
+        Self.releaseState(of: actor, to: initialState)
         actor = other
         system = other.actorSystem
     }

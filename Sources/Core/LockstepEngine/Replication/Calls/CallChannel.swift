@@ -10,9 +10,8 @@ package final class CallChannel: Sendable {
     package let queue: SendQueue
     package let forwarding: ForwardingSession
     package let schema: ActorSchema
+    package let referenceMethods = ReferenceMethods()
     private let methods: [UInt32: ActorSchema.Method]
-    /// The methods by full name, without names that overloads share.
-    private let namedMethods: [String: ActorSchema.Method]
     private let timeoutNanoseconds: Int64
     package let loggedArguments: LoggedArguments
     let valueLimit: ValueLimit
@@ -49,7 +48,6 @@ package final class CallChannel: Sendable {
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
         methods = schema.methodsByNumber
-        namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
             group, shard: shard, on: poller, ringSize: ringSize, options: options)
@@ -107,9 +105,6 @@ package final class CallChannel: Sendable {
 
     /// The method with a number, nil if the actor has none.
     package func method(_ number: UInt32) -> ActorSchema.Method? { methods[number] }
-
-    /// Returns the method with a full name; nil if the actor has none, or if the name is overloaded.
-    func method(named name: String) -> ActorSchema.Method? { namedMethods[name] }
 
     /// Encodes an update, and sends it if the ring has room for it now.
     ///

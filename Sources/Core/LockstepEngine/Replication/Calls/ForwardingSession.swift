@@ -161,14 +161,15 @@ package final class ForwardingSession: Sendable {
         let deadline = updates.map(\.reply.deadline).reduce(0, max)
         do {
             guard updates.count > 1 else {
-                let outcome = ReplyOutcome(try await run(updates[0].call, updates[0].baggage, by: deadline))
+                let outcome = ReplyOutcome(
+                    try await run(updates[0].call, updates[0].baggage, by: deadline), in: registry.references.scope)
                 state.withLock { $0.window.note([outcome]) }
                 return updates[0].reply.answer(with: outcome)
             }
             let list = updates.reduce(into: CallList()) { $0.append($1.call) }
             let outcome = try await run(
                 EncodedCall(method: RuntimeMethod.batch, arguments: list.calls.bytes), [], by: deadline)
-            let outcomes: BatchOutcomes = try WireReader.value(in: try outcome.value)
+            let outcomes: BatchOutcomes = try registry.references.scope.value(in: try outcome.value)
             state.withLock { $0.window.note(outcomes.all) }
             for (update, outcome) in zip(updates, try outcomes.checked(count: updates.count)) {
                 update.reply.answer(with: outcome)
@@ -295,7 +296,7 @@ package final class ForwardingSession: Sendable {
                     member in
                     try await registry.calls.make(call(payload, for: query, to: member))
                 }
-                query.reply.answer(with: ReplyOutcome(EncodedOutcome(answer)))
+                query.reply.answer(with: ReplyOutcome(EncodedOutcome(answer), in: registry.references.scope))
             } catch {
                 query.reply.fail(error)
             }

@@ -47,6 +47,7 @@ package final class GroupRegistry: Sendable {
         var departure: LockstepError?
         /// The registry of the node's next incarnation.
         var successor: GroupRegistry?
+        var references = NodeReferences()
     }
 
     package init(
@@ -68,6 +69,7 @@ package final class GroupRegistry: Sendable {
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
+        references.follow(self)
         calls.serve(resultsWithin: parts.limit, clock: clock) { [weak self] call, reply in
             guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
             CallRelay.take(call, in: self, reply: reply)
@@ -192,8 +194,20 @@ package final class GroupRegistry: Sendable {
         }
     }
 
-    /// Redirects the references made through this registry to the groups of `registry`.
-    package func supersede(by registry: GroupRegistry) { state.withLock { $0.successor = registry } }
+    /// The directory of the node's actor references.
+    package var references: NodeReferences { state.withLock { $0.references } }
+
+    /// Takes over the references of the node's former incarnation, before any group is hosted.
+    package func inheritReferences(of former: GroupRegistry) {
+        let references = former.references
+        state.withLock { $0.references = references }
+    }
+
+    /// Redirects the calls made through this registry to the groups of `registry`.
+    package func supersede(by registry: GroupRegistry) {
+        state.withLock { $0.successor = registry }
+        references.follow(registry)
+    }
 
     /// The groups that can be called, in the order of their shards.
     package var hosted: [CallChannel] { state.withLock { $0.hosted } }
@@ -255,11 +269,6 @@ package final class GroupRegistry: Sendable {
 
     /// Allocates memory that belongs to no group, and returns its offset.
     package func allocate(_ byteCount: Int) throws(FabricError) -> Int { try region.allocate(byteCount) }
-
-    /// Returns the channel of a hosted group whose actor has this type.
-    func channel(to group: GroupID, as type: Any.Type) throws(LockstepError) -> CallChannel {
-        try channel(to: group, named: "\(type)") { $0.actorType.map { $0 == type } == true }
-    }
 
     /// Returns the channel of a hosted group whose actor has this type name.
     func channel(to group: GroupID, of type: String) throws(LockstepError) -> CallChannel {

@@ -49,4 +49,7 @@ extension ReplyOutcome {
             self.init(error: error)
         }
     }
+
+    /// Creates an outcome whose references belong to a node or a client.
+    package init(_ outcome: EncodedOutcome, in scope: ReferenceScope) { self = scope.run { ReplyOutcome(outcome) } }
 }

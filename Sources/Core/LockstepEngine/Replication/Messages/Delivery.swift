@@ -143,7 +143,13 @@ public struct Delivery: Sendable {
 
     @usableFromInline
     mutating func give<Result: Codable & Sendable>(_ result: Result) {
-        pending?.succeed(result)
+        if let pending {
+            if ReferenceScope.mayHaveReferences(Result.self) {
+                pending.succeed(withoutReplicas: result)
+            } else {
+                pending.succeed(result)
+            }
+        }
         if isEncoded { encoded = Encoded(EncodedAnswer { try $0.write(result) }) }
     }
 
@@ -158,7 +164,18 @@ public struct Delivery: Sendable {
 
     @usableFromInline
     package mutating func fail(_ error: any Error) {
-        pending?.fail(error)
+        pending?.fail(withoutReplicas: error)
         if isEncoded { encoded = Encoded(EncodedAnswer(failure: error)) }
+    }
+}
+
+// A local caller gets values as they are, except for references, which may be the replica itself.
+extension PendingReply {
+    func succeed(withoutReplicas result: some Sendable) {
+        do { succeed(try ReferenceScope.withoutReplicas(result)) } catch { fail(error) }
+    }
+
+    func fail(withoutReplicas thrown: any Error) {
+        do { fail(try ReferenceScope.withoutReplicas(thrown)) } catch { fail(error) }
     }
 }

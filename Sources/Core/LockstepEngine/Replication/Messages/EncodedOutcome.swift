@@ -150,7 +150,9 @@ package struct ThrownError: Codable, Sendable, Hashable {
 
     /// The error; nil if this program lacks its type, or has a different type of that name.
     var value: (any Error)? {
-        guard let type = _typeByName(type) as? any (Error & Decodable).Type else { return nil }
+        guard MangledName.isDeclaredType(type), let type = _typeByName(type) as? any (Error & Decodable).Type else {
+            return nil
+        }
         // The call fails in any case, with the error's description.
         return try? bytes.withUnsafeBytes { bytes in
             var reader = WireReader(bytes)

@@ -29,15 +29,15 @@ distributed actor UnshardedAccounts {
 /// A group that calls a ``CallCounter``.
 @Replicated
 distributed actor Forwarder: ResultAware {
-    private let target: GroupReference<CallCounter>
+    private let target: GroupID
     private var returned = 0
 
     init(_ target: GroupID, actorSystem: LockstepSystem) {
-        self.target = GroupReference(target)
+        self.target = target
         self.actorSystem = actorSystem
     }
 
-    distributed func forward(_ number: Int) throws { try call(target).add(number, 1, 2) }
+    distributed func forward(_ number: Int) throws { try call(CallCounter.self, target).add(number, 1, 2) }
 
     func effectSucceeded(_ result: EffectResult) { returned += 1 }
 

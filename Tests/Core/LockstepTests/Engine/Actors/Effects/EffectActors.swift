@@ -60,20 +60,20 @@ distributed actor Till {
         case receipt(number: Int)
     }
 
-    private var books: GroupReference<Books> = "books"
+    private var books: GroupID = "books"
     private var failures: [String] = []
 
-    distributed func sell(_ amount: Int) throws { try call(books).post(amount) }
+    distributed func sell(_ amount: Int) throws { try call(Books.self, books).post(amount) }
 
     distributed func sellMany(_ count: Int) throws {
-        for number in 0..<count { try call(books).post(number) }
+        for number in 0..<count { try call(Books.self, books).post(number) }
     }
 
-    distributed func sell(list amounts: [Int]) throws { try call(books).post(list: amounts) }
+    distributed func sell(list amounts: [Int]) throws { try call(Books.self, books).post(list: amounts) }
 
     distributed func sendReceipt(_ number: Int) throws -> EffectID { try perform(.receipt(number: number)) }
 
-    distributed func use(_ name: String) { books = GroupReference(GroupID(name)) }
+    distributed func use(_ name: String) { books = GroupID(name) }
 
     /// How many of so many receipts there is room for.
     distributed func send(receipts count: Int) -> Int {

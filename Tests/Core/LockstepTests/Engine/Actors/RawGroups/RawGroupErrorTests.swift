@@ -82,10 +82,10 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test("A raw group cannot be resolved as an actor")
+    @Test("A raw group cannot be called as an actor")
     func aRawGroupHasNoActor() async throws {
         try await withTapes(of: 1) { nodes, _ in
-            let refused = await code { _ = try Ledger.resolve(id: "tape", using: nodes[0].actorSystem) }
+            let refused = await code { _ = try await Ledger.resolve(id: "tape", using: nodes[0].actorSystem).total }
             #expect(refused == .schemaMismatch)
         }
     }

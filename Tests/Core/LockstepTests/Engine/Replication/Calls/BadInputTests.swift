@@ -133,13 +133,13 @@ struct BadInputTests {
         }
     }
 
-    @Test("Resolving a missing group or a group of another type throws an error")
+    @Test("Calling a missing group or a group of another type throws an error")
     func missingOrMistypedGroupThrows() async throws {
         try await withCluster(of: 1) { nodes in
-            let missing = await code { _ = try Ledger.resolve(id: "ledger", using: nodes[0].actorSystem) }
+            let missing = await code { _ = try await Ledger.resolve(id: "ledger", using: nodes[0].actorSystem).total }
             #expect(missing == .groupNotHosted)
             _ = try await nodes[0].host("ledger") { OtherLedger(actorSystem: $0) }
-            let other = await code { _ = try Ledger.resolve(id: "ledger", using: nodes[0].actorSystem) }
+            let other = await code { _ = try await Ledger.resolve(id: "ledger", using: nodes[0].actorSystem).total }
             #expect(other == .schemaMismatch)
         }
     }
@@ -201,7 +201,7 @@ struct BadInputTests {
             let reference = await code {
                 _ = try await nodes[1].host("ledger") { try Ledger.resolve(id: "ledger", using: $0) }
             }
-            #expect(reference == .groupNotHosted)
+            #expect(reference == .unsupported)
         }
     }
 

@@ -189,7 +189,7 @@ distributed actor Saga: ResultAware {
     private var undone: [Int] = []
 
     distributed func pass(_ number: Int) throws {
-        numbers[try call(GroupReference<NumberList>("list")).add(number)] = number
+        numbers[try call(NumberList.self, "list").add(number)] = number
     }
 
     func effectSucceeded(_ result: EffectResult) {

@@ -16,7 +16,7 @@ distributed actor DiaryFeeder {
     distributed func feed(_ number: Int) throws {
         count += 1
         publish(number)
-        _ = try call(GroupReference<Diary>("diary")).add(number)
+        _ = try call(Diary.self, "diary").add(number)
     }
 
     distributed func place() -> UpdateReceipt { UpdateReceipt(version: context.version, time: context.now) }
@@ -80,7 +80,7 @@ struct PastTests {
             #expect(try await diary.at(time: first.time + .nanoseconds(-1)).all() == [])
             #expect(try await diary.at(time: soon).all() == [1])
             var late = CallArguments()
-            let method = try #require(try diary.group.channel.method(named: "add(_:)"))
+            let method = try #require(try diary.group.channel.method(ActorSchema.number(of: "add(_:)")))
             late.begin(CallHeader(.call, method: method.number, stamp: 1))
             try late.add(2)
             _ = try await diary.group.queue.call(late, deadline: Duration.seconds(30).deadline, returning: Int.self)

@@ -280,7 +280,7 @@ distributed actor WakeUpCall {
 
     distributed func set() throws { try after(.milliseconds(1)).ring() }
 
-    distributed func tellDiary() throws { try call(GroupReference<Diary>("diary")).add(rings) }
+    distributed func tellDiary() throws { try call(Diary.self, "diary").add(rings) }
 
     distributed func ring() { rings += 1 }
 

@@ -1,0 +1,61 @@
+import Synchronization
+
+/// The directory of a node's references. Each incarnation of the node passes it on to the next.
+package final class NodeReferences: ReferenceDirectory {
+    private struct State {
+        /// The registry of the present incarnation, which keeps this directory.
+        weak var registry: GroupRegistry?
+        var sharded: [GroupID: any ReferenceRoute] = [:]
+    }
+
+    package let scope = ReferenceScope()
+    private let state = Mutex(State())
+
+    init() { scope.attach(to: self) }
+
+    func follow(_ registry: GroupRegistry) { state.withLock { $0.registry = registry } }
+
+    /// Adds a sharded actor. Its route keeps the node alive until ``remove(_:named:)``.
+    package func add(_ route: any ReferenceRoute, named name: GroupID) { state.withLock { $0.sharded[name] = route } }
+
+    /// Removes a sharded actor, unless another has taken its name.
+    package func remove(_ route: any ReferenceRoute, named name: GroupID) {
+        state.withLock { if $0.sharded[name] === route { $0.sharded[name] = nil } }
+    }
+
+    package nonisolated(nonsending) func route(to group: GroupID, as type: any Sendable.Type) async throws
+        -> any ReferenceRoute
+    {
+        let (registry, sharded) = state.withLock { ($0.registry, $0.sharded[group]) }
+        if let sharded { return sharded }
+        guard let registry else { throw LockstepError.hasLeft }
+        let channel = try registry.channel(to: group)
+        guard !channel.schema.isShardMap else {
+            throw LockstepError(
+                .groupNotHosted,
+                "This node does not host the shards of \"\(group)\". Wait until `node.host` has returned.")
+        }
+        return channel
+    }
+
+    /// Returns false, because a node's routes are always current.
+    package nonisolated(nonsending) func discard(
+        _ route: any ReferenceRoute, to group: GroupID, as type: any Sendable.Type, after error: LockstepError
+    ) async -> Bool { false }
+}
+
+extension CallChannel: ReferenceRoute {
+    package nonisolated(nonsending) func result<Value: Codable & Sendable>(of call: ReferenceCall) async throws -> Value
+    {
+        try await outcome(of: call)
+    }
+
+    package nonisolated(nonsending) func run(_ call: ReferenceCall) async throws { try await outcome(of: call) as Void }
+
+    private nonisolated(nonsending) func outcome<Value: Sendable>(of call: ReferenceCall) async throws -> Value {
+        if call.method.isQuery {
+            return try await queue.outcome(of: ask(call.number, .linearizable) { try call.encode(into: &$0) })
+        }
+        return try await trySend(call.number, isAwaited: true) { try call.encode(into: &$0) }.reply().value()
+    }
+}

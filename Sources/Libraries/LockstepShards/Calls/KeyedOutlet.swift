@@ -1,0 +1,51 @@
+/// The destination of a keyed call that is left for later. Code that `@Replicated` generates encodes the call.
+public struct KeyedOutlet: Sendable {
+    fileprivate let outlet: @Sendable (_ slot: Int) -> Outlet
+
+    /// Creates an outlet that sends each call to the shard that would have its first key among `shards` shards.
+    init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ name: GroupID, shards: Int) {
+        let shards = min(max(shards, 1), ShardMap.shardsMax)
+        outlet = { Outlet(system, type, name.shard(SlotLayout.firstOwner(of: $0, shards: shards))) }
+    }
+
+    /// Leaves the call of a method, by its number in the actor's schema.
+    ///
+    /// - Throws: `outboxFull` or `encodingFailed`; then nothing was left.
+    public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws
+        -> EffectID
+    {
+        try keys.check()
+        return try outlet(keys.firstSlot).leave(method, arguments)
+    }
+}
+
+/// The interface through which an update leaves the keyed updates of a sharded actor for later. `@Replicated` generates the conforming
+/// type.
+public protocol DeferredKeyedCalls: Sendable {
+    /// Creates a value that encodes calls for an outlet.
+    init(_ outlet: KeyedOutlet)
+}
+
+extension ReplicatedActor {
+    /// Leaves a call of a sharded actor. It runs once, in the shard of its keys.
+    ///
+    /// This group's calls for one key run in their order, except while that key moves to another shard. If the call throws,
+    /// `effectFailed` is called here; a `ResultAware` actor also gets the result. Only an update may leave a call.
+    ///
+    /// - Parameters:
+    ///   - type: The actor.
+    ///   - name: The name under which the actor is hosted. It need not exist yet.
+    ///   - shards: The number of shards with which the actor was first hosted. A smaller number also works, and so does this one after a
+    ///     resize: the shard that gets a call passes it on. A number that the actor never had lets calls wait.
+    public func call<Target: ReplicatedActor>(_ type: Target.Type, _ name: GroupID, shards: Int)
+        -> Target.Sharded.Deferred
+    where Target.Sharded: ShardedHandle<Target> {
+        Target.Sharded.Deferred(KeyedOutlet(actorSystem, type, name, shards: shards))
+    }
+
+    /// Leaves a call of the sharded actor that a reference names. The call goes to the first shard, which passes it on.
+    public func call<Target: ReplicatedActor>(_ reference: Target) -> Target.Sharded.Deferred
+    where Target.Sharded: ShardedHandle<Target> {
+        call(Target.self, reference.id.group, shards: 1)
+    }
+}
