@@ -30,7 +30,7 @@ from .errors import (
     TimedOut,
     UntypedMethodError,
 )
-from .groups import AsyncChanges, AsyncGroup, Change, Changes, Group, Lagged
+from .groups import AsyncChanges, AsyncGroup, Change, Changes, Cursor, Group, Lagged
 from .pipelines import Pipeline, Stage, pipeline, stage
 from .processes import AsyncClient, AsyncMember, AsyncProcess, Client, Member, Process, connect, connect_async, join, join_async
 from .teams import Agreed, AsyncTeam, Team
@@ -49,6 +49,7 @@ __all__ = [
     "Change",
     "Changes",
     "Client",
+    "Cursor",
     "Error",
     "Forked",
     "Group",

@@ -45,6 +45,7 @@ class Result(ctypes.Structure):
         ("payload_data", c_void_p),
         ("payload_size", c_size_t),
         ("number", c_uint64),
+        ("index", c_uint64),
     )
 
     @property
@@ -72,6 +73,12 @@ class Call(ctypes.Structure):
         ("keys_data", c_char_p),
         ("keys_size", c_size_t),
     )
+
+
+class RawCursor(ctypes.Structure):
+    """A `lockstep_cursor`."""
+
+    _fields_ = (("version", c_uint64), ("index", c_uint64))
 
 
 class TeamOptions(ctypes.Structure):
@@ -130,7 +137,7 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "open_shard": (Handle, c_uint64, c_size_t),
     "invoke": (Handle, c_uint64, POINTER(Call)),
     "outcome": (Handle, c_uint64, Bytes, c_double),
-    "watch": (Handle, c_uint64, POINTER(c_uint64)),
+    "watch": (Handle, c_uint64, POINTER(RawCursor)),
     "next": (Handle, c_uint64, c_double),
     "lock": (Handle, c_uint64, c_char_p, c_double),
     "campaign": (Handle, c_uint64, c_char_p, c_char_p, c_double),

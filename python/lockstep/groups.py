@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import copy
-import ctypes
 import dataclasses
 import operator
 import typing
@@ -12,7 +11,7 @@ from collections.abc import Coroutine, Iterable
 from typing import Any, ClassVar, Generic, Literal, Self, TypeVar
 
 from . import errors, wire
-from ._library import Bytes, Call, Handle, count, library, seconds, text
+from ._library import Bytes, Call, Handle, RawCursor, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, check, finish, run, run_async
 
 T = TypeVar("T")
@@ -89,19 +88,32 @@ def _decode(data: bytes, annotation: object, subject: str) -> Any:
         raise errors.SchemaMismatch("schemaMismatch", f"{subject} cannot be read. {error} {errors.GENERATE_AGAIN}") from None
 
 
+@dataclasses.dataclass(frozen=True, order=True)
+class Cursor:
+    """The position of one published change: the version of its update, and its index among the changes of that version."""
+
+    version: int
+    index: int
+
+    @classmethod
+    def end_of(cls, version: int) -> Self:
+        """Returns the cursor after all changes of a version, such as a version that a query has returned with the state."""
+        return cls(version, 2**63 - 1)
+
+
 @dataclasses.dataclass(frozen=True)
 class Change(Generic[C]):
-    """A change that the update of a version has published."""
+    """A change that an update has published, with the cursor from which a reader resumes after this change."""
 
     value: C
-    version: int
+    cursor: Cursor
 
 
 @dataclasses.dataclass(frozen=True)
 class Lagged:
-    """The notice that some changes up to a version are missing. A query made now sees their effect."""
+    """The notice that some changes up to a cursor are missing. A query made now sees their effect."""
 
-    version: int
+    cursor: Cursor
 
 
 class _Changes(Generic[C]):
@@ -112,9 +124,10 @@ class _Changes(Generic[C]):
         """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
         operation = library().lockstep_next(self._watch, seconds(timeout))
         result = yield from finish(operation)
+        cursor = Cursor(result.number, result.index)
         if not result.value_size:
-            return Lagged(result.number)
-        return Change(_decode(result.value, self._group._actor.change, "A change"), result.number)
+            return Lagged(cursor)
+        return Change(_decode(result.value, self._group._actor.change, "A change"), cursor)
 
 
 class Changes(_Changes[C]):
@@ -192,14 +205,17 @@ class _Group(Generic[C]):
         operation = library().lockstep_outcome(self._handle, Bytes(error.call_id, len(error.call_id)), self._timeout)
         return typing.cast(Outcome, wire.decode((yield from finish(operation)).value))
 
-    def _watch(self, after: int | None, shard: int | None) -> Steps[Handle]:
+    def _watch(self, after: Cursor | None, shard: int | None) -> Steps[Handle]:
+        if not isinstance(after, Cursor | None):
+            raise TypeError(f"`after` is {after!r}. Give the cursor of a change, or `Cursor.end_of(version)`.")
         if (shard is not None) != self._actor.is_sharded:
             raise ValueError("Give `shard` if the actor has shards, and only then. Each shard has its own changes.")
         group = self._handle
         if shard is not None:
             group = library().lockstep_open_shard(group, count(shard, "shard"))
             yield from finish(group)
-        watch = library().lockstep_watch(group, None if after is None else ctypes.c_uint64(count(after, "after")))
+        start = None if after is None else RawCursor(count(after.version, "version"), count(after.index, "index"))
+        watch = library().lockstep_watch(group, start)
         yield from finish(watch)
         return watch  # type: ignore[no-any-return]
 
@@ -212,8 +228,8 @@ class Group(_Group[C]):
 
     outcome = blocking(_Group._outcome)
 
-    def changes(self, *, after: int | None = None, shard: int | None = None) -> Changes[C]:
-        """Returns the changes that the group publishes from now on, or after a version that was read before."""
+    def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> Changes[C]:
+        """Returns the changes that the group publishes from now on, or after a cursor that was read before."""
         return Changes(run(self._watch(after, shard)), self)
 
 
@@ -225,6 +241,6 @@ class AsyncGroup(_Group[C]):
 
     outcome = awaitable(_Group._outcome)
 
-    async def changes(self, *, after: int | None = None, shard: int | None = None) -> AsyncChanges[C]:
-        """Returns the changes that the group publishes from now on, or after a version that was read before."""
+    async def changes(self, *, after: Cursor | None = None, shard: int | None = None) -> AsyncChanges[C]:
+        """Returns the changes that the group publishes from now on, or after a cursor that was read before."""
         return AsyncChanges(await run_async(self._watch(after, shard)), self)

@@ -222,6 +222,7 @@ final class CResult: @unchecked Sendable {
         fields.payload = lockstep_bytes(
             data: outcome.payload?.memory.baseAddress, size: outcome.payload?.memory.count ?? 0)
         fields.number = outcome.number
+        fields.index = outcome.index
     }
 
     deinit {

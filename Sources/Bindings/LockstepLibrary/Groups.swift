@@ -88,17 +88,17 @@ private final class Watch: Resource {
     let group: DynamicActor.Handle
     let position: Mutex<Changes<DynamicActor>.Iterator>
 
-    init(_ group: DynamicActor.Handle, after version: UInt64?) {
+    init(_ group: DynamicActor.Handle, after cursor: ChangeCursor?) {
         self.group = group
-        position = Mutex((version.map(group.group.changes(after:)) ?? group.group.changes).makeAsyncIterator())
+        position = Mutex((cursor.map(group.group.changes(after:)) ?? group.group.changes).makeAsyncIterator())
     }
 
     func next() async throws -> Outcome {
         var next = position.withLock { $0 }
         var outcome =
             switch try await next.next() {
-            case .change(let change, let version): Outcome(value: change.bytes, number: version)
-            case .lagged(let version): Outcome(number: version)
+            case .change(let change, let cursor): Outcome(value: change.bytes, number: cursor.version, index: UInt64(clamping: cursor.index))
+            case .lagged(let cursor): Outcome(number: cursor.version, index: UInt64(clamping: cursor.index))
             case nil: throw CancellationError()
             }
         outcome.whenRead = { [self, next] in position.withLock { $0 = next } }
@@ -165,9 +165,10 @@ package func askForOutcome(_ handle: UInt64, _ call: lockstep_bytes, _ timeout: 
 }
 
 @_cdecl("lockstep_watch")
-package func openWatch(_ handle: UInt64, _ version: UnsafePointer<UInt64>?) -> UInt64 {
+package func openWatch(_ handle: UInt64, _ after: UnsafePointer<lockstep_cursor>?) -> UInt64 {
     Handles.begin {
-        let watch = Watch(try (Handles.opened(handle, as: "group") as OpenActor).group, after: version?.pointee)
+        let cursor = after.map { ChangeCursor(version: $0.pointee.version, index: Int(clamping: $0.pointee.index)) }
+        let watch = Watch(try (Handles.opened(handle, as: "group") as OpenActor).group, after: cursor)
         return { Outcome(opened: watch) }
     }
 }

@@ -21,6 +21,7 @@ struct Outcome: Sendable {
     /// Memory that the caller uses until it frees the handle.
     var memory: (any Sendable)?
     var number: UInt64 = 0
+    var index: UInt64 = 0
     var error: (any Error)?
     /// Runs when the caller gets this outcome for the first time.
     var whenRead: (@Sendable () -> Void)?

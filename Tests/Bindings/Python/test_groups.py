@@ -120,6 +120,17 @@ def test_a_shard_can_be_watched(client, actors, name):
     assert seen == [name]
 
 
+def test_a_watch_resumes_after_a_cursor(client, actors):
+    gallery = client.group(actors.Gallery)
+    changes = gallery.changes()
+    totals = [gallery.add(1) for _ in range(2)]
+    cursor = next(changes).cursor
+    for start in (cursor, lockstep.Cursor.end_of(cursor.version)):
+        assert next(client.group(actors.Gallery).changes(after=start)).value.total == totals[1]
+    with pytest.raises(TypeError, match="cursor of a change"):
+        gallery.changes(after=cursor.version)
+
+
 def test_updates_run_once_and_a_watch_misses_none_while_members_die(processes, actors, name):
     members = processes.gallery(name)
     with lockstep.connect(name) as client, ThreadPoolExecutor(4) as threads:

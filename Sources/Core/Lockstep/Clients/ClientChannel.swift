@@ -160,8 +160,8 @@ final class ClientChannel: ClientCalling {
 
     // MARK: - Changes
 
-    func watch(after version: UInt64?) -> ChangeFeed {
-        if session.changes.begin(after: version) { submit(.watch, PendingReply(), deadline: .max) }
+    func watch(after cursor: ChangeCursor?) -> ChangeFeed {
+        if session.changes.begin(after: cursor) { submit(.watch, PendingReply(), deadline: .max) }
         return session.changes.feed
     }
 }

@@ -425,9 +425,9 @@ package final class ClientLoop: SocketLoop {
         case .said(let number, let rank, let node, let outcome):
             let answer = outcome.answer
             link.calls[number]?.answers.append((View.Member(node, rank: rank), answer))
-        case .change(let key, let version, let bytes):
+        case .change(let key, let cursor, let bytes):
             for session in sessions where session.key == key && session.watchLink === link {
-                session.changes.take(version, bytes)
+                session.changes.take(cursor, bytes)
             }
         case .reject(_, let sentence):
             problem = problem ?? LockstepError(.rendezvousFailed, sentence)
@@ -710,10 +710,7 @@ extension ClientCall {
             return asksAll ? .all(bytes) : question.point.map { .past(bytes, $0) } ?? .query(bytes)
         case .watch, .keep, .close:
             guard let key = session.key else { preconditionFailure("a session must be open before it goes on") }
-            if case .watch = content {
-                let (version, seen) = session.changes.resume()
-                return .watch(session.group, key, after: version, seen: seen)
-            }
+            if case .watch = content { return .watch(session.group, key, after: session.changes.cursor) }
             if case .keep = content { return .keep(session.group, key) }
             return .close(session.group, key)
         }

@@ -20,9 +20,9 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     case refusal(UInt64, code: String, sentence: String)
     /// One replica's answer to a call to all members. An empty answer follows the last one.
     case said(UInt64, rank: Int, MeshNode, EncodedOutcome)
-    /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
-    /// versions are missing.
-    case change(SessionKey, version: UInt64, [UInt8]?)
+    /// A change that an update has published, for the session that watches its group; nil if changes up to the
+    /// cursor are missing.
+    case change(SessionKey, cursor: ChangeCursor, [UInt8]?)
     /// Ends the watch of a session that has ended.
     case unwatch(SessionKey)
     /// Asks whether the other side is there.
@@ -77,9 +77,9 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     case query(MemberCallBytes)
     /// Runs a method that is not an update on every replica.
     case all(MemberCallBytes)
-    /// Subscribes to the changes after a version that concern the client, for the life of this connection, if the
-    /// session still exists. The client has `seen` changes of the next version already.
-    case watch(GroupID, SessionKey, after: UInt64, seen: Int)
+    /// Subscribes to the changes after a cursor that concern the client, for the life of this connection, if the
+    /// session still exists.
+    case watch(GroupID, SessionKey, after: ChangeCursor)
     /// The client is still there.
     case keep(GroupID, SessionKey)
     /// Ends the session.
@@ -125,7 +125,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
 
     var group: GroupID {
         switch self {
-        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _, _),
+        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _),
             .keep(let group, _),
             .close(let group, _), .outcome(let group, _), .schema(let group):
             group

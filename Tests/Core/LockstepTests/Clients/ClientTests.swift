@@ -199,14 +199,14 @@ struct ClientTests {
         let first = try await beacon.light(0)
         let changes = beacon.group.changes
         // The client never receives the changes before its first watch, and says so although the group is quiet.
-        #expect(try await beacon.group.changes(after: first - 1).first(1) == [.lagged(version: first)])
+        #expect(try await beacon.group.changes(after: .end(of: first - 1)).first(1) == [.lagged(cursor: .end(of: first))])
         async let lit = changes.lit(upTo: 60)
         for level in 1...30 { _ = try await beacons[2].light(level) }
         await nodes[0].leave()
         // Several of one version.
         try await beacons[1].flash(Array(31...60))
         #expect(try await lit == Array(1...60))
-        let again = beacon.group.changes(after: first)
+        let again = beacon.group.changes(after: .end(of: first))
         #expect(try await again.lit(upTo: 60) == Array(1...60))
         await client.close()
         await leave(nodes)

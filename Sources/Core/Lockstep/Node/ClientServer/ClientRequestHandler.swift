@@ -32,7 +32,7 @@ package struct ClientRequestHandler: Sendable {
             case .query(let call): try ask(call, at: nil, number, reply)
             case .past(let call, let point): try ask(call, at: point, number, reply)
             case .all(let call): try await askAll(call, number, reply)
-            case .keep(let group, let key), .watch(let group, let key, _, _):
+            case .keep(let group, let key), .watch(let group, let key, _):
                 // A watch needs a living session: its version would mean nothing in another history.
                 try await order(.alive(key), try registry.channel(to: group), number, reply)
             case .close(let group, let key):

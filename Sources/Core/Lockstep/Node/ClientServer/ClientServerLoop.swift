@@ -157,12 +157,11 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     private func beginWatch(_ job: ClientGuest.Job, of guest: ClientGuest) {
-        guard case .watch(let group, let session, let version, let seen) = job.request else { return }
+        guard case .watch(let group, let session, let cursor) = job.request else { return }
         do {
             let channel = try handler.registry.channel(to: group)
-            let complete = channel.queue.changes.completeVersion(after: version, and: seen)
-            try watch(channel, for: session, after: complete, guest)
-            reply(.answer(job.number, ClientAnswer(version: version, outcome: .result([]))), to: guest)
+            try watch(channel, for: session, after: cursor, guest)
+            reply(.answer(job.number, ClientAnswer(version: cursor.version, outcome: .result([]))), to: guest)
             resumeSending(on: guest)
         } catch {
             reply(.refusal(job.number, because: error), to: guest)
@@ -170,7 +169,7 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     private func watch(
-        _ channel: CallChannel, for session: SessionKey, after version: UInt64, _ guest: ClientGuest
+        _ channel: CallChannel, for session: SessionKey, after cursor: ChangeCursor, _ guest: ClientGuest
     ) throws(LockstepError) {
         if let refusal = channel.queue.refusal { throw refusal }
         guest.watches.removeAll { $0.session == session }
@@ -186,7 +185,7 @@ package final class ClientServerLoop: SocketLoop {
         guard let type = channel.actorType as? any ReplicatedActor.Type else {
             preconditionFailure("the group of an actor must know its type")
         }
-        guest.watches.append(ClientWatch(channel.queue.changes, type, for: session, after: version))
+        guest.watches.append(ClientWatch(channel.queue.changes, type, for: session, after: cursor))
     }
 
     // MARK: - Replies

@@ -3,8 +3,8 @@ final class ClientWatch {
     private let feed: ChangeFeed
     private let type: any ReplicatedActor.Type
     let session: SessionKey
-    /// The version that the client already has, perhaps from a member that was ahead of this one.
-    private let known: UInt64
+    /// The cursor up to which the client has the changes, perhaps from a member that was ahead of this one.
+    private let known: ChangeCursor
     private var position: ChangeFeed.Position
     /// Answered when a change may be available; nil if one may be available already.
     private var news: PendingReply?
@@ -12,13 +12,13 @@ final class ClientWatch {
     var isWaiting: Bool { news != nil }
 
     init(
-        _ feed: ChangeFeed, _ type: any ReplicatedActor.Type, for session: SessionKey, after version: UInt64
+        _ feed: ChangeFeed, _ type: any ReplicatedActor.Type, for session: SessionKey, after cursor: ChangeCursor
     ) {
         self.feed = feed
         self.type = type
         self.session = session
-        known = version
-        position = .version(version)
+        known = cursor
+        position = .after(cursor)
     }
 
     deinit {
@@ -31,10 +31,10 @@ final class ClientWatch {
     /// - Throws: ``LockstepError`` when there will be nothing more here.
     func next(news: @escaping @Sendable (PendingReply) -> Void) throws -> ClientMessage? {
         switch try feed.next(&position, after: known, for: session) {
-        case .change(let change, let version):
-            return .change(session, version: version, type.bytes(ofChange: change))
-        case .lagged(let version):
-            return .change(session, version: version, nil)
+        case .change(let change, let cursor):
+            return .change(session, cursor: cursor, type.bytes(ofChange: change))
+        case .lagged(let cursor):
+            return .change(session, cursor: cursor, nil)
         case .wait(let reply):
             self.news = reply
             Task {

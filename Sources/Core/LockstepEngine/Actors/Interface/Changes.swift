@@ -1,13 +1,13 @@
 /// The changes that a group's updates publish, as this node's replica executes them.
 ///
-/// If the node is excluded and joins again, the sequence goes on with ``Publication/lagged(version:)``. It ends with an error when
+/// If the node is excluded and joins again, the sequence goes on with ``Publication/lagged(cursor:)``. It ends with an error when
 /// the node is out of the cluster for good.
 ///
 /// ```swift
 /// for try await news in inventory.group.changes {
 ///     switch news {
-///     case .change(let change, let version): print("\(version): \(change)")
-///     case .lagged(let version): print("something up to \(version) was missed")
+///     case .change(let change, let cursor): print("\(cursor): \(change)")
+///     case .lagged(let cursor): print("something up to \(cursor) was missed")
 ///     }
 /// }
 /// ```
@@ -23,14 +23,14 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
 
     /// Returns an iterator that starts at the beginning of the sequence.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(feed: feed, position: start, known: start.version, group: group)
+        Iterator(feed: feed, position: start, known: start.cursor, group: group)
     }
 
     /// An iterator over the published changes, in order.
     public struct Iterator: AsyncIteratorProtocol, Sendable {
         fileprivate var feed: ChangeFeed
         fileprivate var position: ChangeFeed.Position
-        fileprivate var known: UInt64
+        fileprivate var known: ChangeCursor
         fileprivate let group: Group<Replica>?
 
         /// Waits for the next change. Never returns nil.
@@ -45,18 +45,18 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                     guard let group else { throw error }
                     feed = try await group.feed(after: feed, endedBy: error)
                     // The group may have begun a new history, in which the former versions mean nothing.
-                    known = 0
-                    position = .version(feed.lostVersion)
-                    return .lagged(version: position.version)
+                    known = .end(of: 0)
+                    position = .after(.end(of: feed.lostVersion))
+                    return .lagged(cursor: position.cursor)
                 }
                 switch finding {
-                case .change(let change, let version):
+                case .change(let change, let cursor):
                     guard let change = change as? Replica.Change else {
                         preconditionFailure("a group must publish changes of its own type")
                     }
-                    return .change(change, version: version)
-                case .lagged(let version):
-                    return .lagged(version: version)
+                    return .change(change, cursor: cursor)
+                case .lagged(let cursor):
+                    return .lagged(cursor: cursor)
                 case .wait(let reply):
                     position = try await reply.value()
                 }
@@ -67,13 +67,11 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
 
 /// An element of ``Group/changes``.
 public enum Publication<Change: Sendable>: Sendable {
-    /// A change that an update has published. The update's ``UpdateContext/version`` is the same on all members; one
-    /// update may publish several changes.
-    case change(Change, version: UInt64)
-    /// The reader was too slow, its node has joined again, or it has asked for changes that this node never had: changes of this
-    /// version and of earlier versions may be missing. The next changes have later versions; a query made now sees the effect of the
-    /// missing changes.
-    case lagged(version: UInt64)
+    /// A change that an update has published, with the cursor from which a reader resumes after this change.
+    case change(Change, cursor: ChangeCursor)
+    /// The reader was too slow, its node has joined again, or it has asked for changes that this node never had: changes up to the
+    /// cursor may be missing. A query made now sees the effect of the missing changes.
+    case lagged(cursor: ChangeCursor)
 }
 
 extension Publication: Equatable where Change: Equatable {}
@@ -93,18 +91,20 @@ extension Group {
         return Changes(feed: feed, start: feed.end, group: followed)
     }
 
-    /// Returns the changes published after a version that was read before, here or at another member.
+    /// Returns the changes published after a cursor that was read before, here or at another member.
     ///
-    /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after that version are no
-    /// longer kept, the first element is ``Publication/lagged(version:)``.
-    public func changes(after version: UInt64) -> Changes<Replica> {
+    /// To start after a version that a query has returned, pass ``ChangeCursor/end(of:)``.
+    ///
+    /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after the cursor are no
+    /// longer kept, the first element is ``Publication/lagged(cursor:)``.
+    public func changes(after cursor: ChangeCursor) -> Changes<Replica> {
         let feed =
             switch way {
             case .member(let channel): channel.current.queue.changes
-            case .client(let client): client.watch(after: version)
+            case .client(let client): client.watch(after: cursor)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
-        return Changes(feed: feed, start: .version(version), group: followed)
+        return Changes(feed: feed, start: .after(cursor), group: followed)
     }
 
     /// The group for a sequence to follow. A client's sequence must not retain its handle, which would keep the session open.

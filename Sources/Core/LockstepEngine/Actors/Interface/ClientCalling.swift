@@ -45,8 +45,8 @@ package protocol ClientCalling: AnyObject, Sendable {
     /// Asks a member for the outcome of an update.
     func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome
 
-    /// Returns the feed of changes that the group publishes after `version`, or from now on if that is nil.
-    func watch(after version: UInt64?) -> ChangeFeed
+    /// Returns the feed of changes that the group publishes after `cursor`, or from now on if that is nil.
+    func watch(after cursor: ChangeCursor?) -> ChangeFeed
 
     /// Ends the session in the client, and leaves it to the group to end the session there.
     func abandon()

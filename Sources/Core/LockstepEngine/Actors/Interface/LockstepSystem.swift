@@ -146,8 +146,7 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
         changes.append(
-            ReferenceScope.handingOut(change), size: WireWriter.size(of: change),
-            version: running.value.context.version, for: clients)
+            ReferenceScope.handingOut(change), size: WireWriter.size(of: change), at: lastChanges.cursor, for: clients)
     }
 
     private func checkMayLeave() {

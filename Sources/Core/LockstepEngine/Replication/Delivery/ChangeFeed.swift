@@ -22,10 +22,8 @@ package final class ChangeFeed: Sendable {
         var hiddenClients: Set<SessionKey>? = []
         /// The number of changes published before the first that is kept.
         var dropped: UInt64 = 0
-        /// Changes up to and including this version may be missing.
-        var lostVersion: UInt64 = 0
-        /// The last changes before the state that the replica was given.
-        var inherited = LastChanges()
+        /// Changes up to and including this cursor may be missing.
+        var lost = ChangeCursor.end(of: 0)
         /// Readers that wait for the next change, whichever client it concerns.
         var waiting: [PendingReply] = []
         /// The readers that wait for the next change that concerns one client.
@@ -33,7 +31,7 @@ package final class ChangeFeed: Sendable {
         var failure: LockstepError?
         /// True as soon as the replica has a state, or the client has heard of the group.
         var hasBegun = false
-        /// Readers of the changes after a version, waiting until it is known whether this node has them.
+        /// Readers of the changes after a cursor, waiting until it is known whether this node has them.
         var waitingToBegin: [(reader: PendingReply, position: Position)] = []
 
         var publishedEver: UInt64 { dropped + UInt64(kept.count) }
@@ -51,7 +49,7 @@ package final class ChangeFeed: Sendable {
     }
 
     fileprivate struct Kept {
-        let version: UInt64
+        let cursor: ChangeCursor
         let change: any Sendable
         let size: Int
         /// The clients that it concerns; nil if it concerns all.
@@ -70,6 +68,9 @@ package final class ChangeFeed: Sendable {
         /// The number of changes that the update published.
         var count = 0
 
+        /// The cursor of the last change. An old snapshot has only the version.
+        var cursor: ChangeCursor { count > 0 ? ChangeCursor(version: version, index: count - 1) : .end(of: version) }
+
         mutating func add(at version: UInt64) {
             self = LastChanges(version: version, count: version == self.version ? count + 1 : 1)
         }
@@ -77,19 +78,19 @@ package final class ChangeFeed: Sendable {
 
     /// A reader's position in the feed.
     package enum Position {
-        /// After all changes of a version.
-        case version(UInt64)
+        /// After the change that a cursor names.
+        case after(ChangeCursor)
         /// After this number of changes.
         case count(UInt64)
 
-        /// The version that the position names; 0 for a count.
-        var version: UInt64 { if case .version(let version) = self { version } else { 0 } }
+        /// The cursor that the position names; for a count, the cursor before all changes.
+        var cursor: ChangeCursor { if case .after(let cursor) = self { cursor } else { .end(of: 0) } }
     }
 
     /// The result of a reader's request for the next change.
     package enum Finding {
-        case change(any Sendable, version: UInt64)
-        case lagged(version: UInt64)
+        case change(any Sendable, cursor: ChangeCursor)
+        case lagged(cursor: ChangeCursor)
         /// No change yet. When one may be available, the reply receives the position to read from.
         case wait(PendingReply)
     }
@@ -100,7 +101,7 @@ package final class ChangeFeed: Sendable {
     var end: Position { .count(state.withLock(\.shownEver)) }
 
     /// The version up to which changes may be missing from this feed.
-    var lostVersion: UInt64 { state.withLock { $0.lostVersion } }
+    var lostVersion: UInt64 { state.withLock { $0.lost.version } }
 
     package var use: (changes: ResourceUse, bytes: ResourceUse) {
         let (count, bytes) = state.withLock { ($0.kept.count, $0.bytes) }
@@ -117,15 +118,15 @@ package final class ChangeFeed: Sendable {
     }
 
     /// Adds a change of `size` bytes that concerns `clients`, or all clients if that is nil.
-    package func append(_ change: any Sendable, size: Int, version: UInt64, for clients: Set<SessionKey>? = nil) {
+    package func append(_ change: any Sendable, size: Int, at cursor: ChangeCursor, for clients: Set<SessionKey>? = nil) {
         let (waiting, position) = state.withLock { state -> ([PendingReply], Position) in
             if !state.hasBegun { begin(&state) }
             let position = Position.count(state.shownEver)
-            state.kept.append(Kept(version: version, change: change, size: size, clients: clients))
+            state.kept.append(Kept(cursor: cursor, change: change, size: size, clients: clients))
             state.bytes += size
             while state.kept.count > keptMax || state.bytes > Self.bytesMax && state.kept.count > 1 {
                 let first = state.kept.removeFirst()
-                state.lostVersion = first.version
+                state.lost = first.cursor
                 state.bytes -= first.size
                 state.dropped += 1
             }
@@ -163,20 +164,19 @@ package final class ChangeFeed: Sendable {
     /// of new changes have missed nothing.
     func begin(after last: LastChanges) {
         let isFirst = state.withLock { state in
-            state.inherited = last
             guard !state.hasBegun else { return false }
-            state.lostVersion = last.version
+            state.lost = last.cursor
             begin(&state)
             return true
         }
-        if !isFirst { skip(to: last.version) }
+        if !isFirst { skip(to: last.cursor) }
     }
 
-    /// Notes that a client has asked only for the changes after `version`, so that a later reader of earlier changes is told of the gap.
-    package func lack(upTo version: UInt64) { state.withLock { $0.lostVersion = version } }
+    /// Notes that a client has asked only for the changes after `cursor`, so that a later reader of earlier changes is told of the gap.
+    package func lack(upTo cursor: ChangeCursor) { state.withLock { $0.lost = cursor } }
 
-    /// Notes that the changes up to `version` are missing on this node.
-    package func skip(to version: UInt64) {
+    /// Notes that the changes up to `cursor` are missing on this node.
+    package func skip(to cursor: ChangeCursor) {
         let waiting = state.withLock { state in
             begin(&state)
             // The gap counts as one change, so that readers notice.
@@ -184,7 +184,7 @@ package final class ChangeFeed: Sendable {
             state.kept.removeAll()
             state.bytes = 0
             state.hidden = 0
-            state.lostVersion = version
+            state.lost = cursor
             return state.takeWaiting(for: nil)
         }
         for reader in waiting { reader.succeed(Position.count(0)) }
@@ -205,39 +205,31 @@ package final class ChangeFeed: Sendable {
 
     // MARK: - Readers
 
-    /// Returns the version up to which a reader has all changes, as far as this feed can tell.
-    ///
-    /// - Parameter count: The number of changes that the reader has of the version that follows `version`.
-    package func completeVersion(after version: UInt64, and count: Int) -> UInt64 {
-        let last = LastChanges(version: version &+ 1, count: count)
-        return count > 0 && state.withLock(\.inherited) == last ? last.version : version
-    }
-
     /// The number of readers that wait for a change.
     var waitingCount: Int { state.withLock { $0.waiting.count + $0.waitingClients.count + $0.waitingToBegin.count } }
 
     /// Returns a reader's next finding, and moves `position` past it. A client gets only the changes that concern it.
     ///
-    /// - Parameter known: The reader has everything up to this version, though this replica may not have executed it yet.
-    package func next(_ position: inout Position, after known: UInt64 = 0, for client: SessionKey? = nil) throws
+    /// - Parameter known: The reader has everything up to this cursor, though this replica may not have executed it yet.
+    package func next(_ position: inout Position, after known: ChangeCursor = .end(of: 0), for client: SessionKey? = nil) throws
         -> Finding
     {
         try state.withLock { state in
-            if !state.hasBegun, position.version > 0, position.version >= state.lostVersion {
+            if !state.hasBegun, position.cursor.version > 0, position.cursor >= state.lost {
                 let reader = PendingReply(onCancel: .ends)
                 state.waitingToBegin.removeAll(where: \.reader.isAnswered)
                 state.waitingToBegin.append((reader, position))
                 return .wait(reader)
             }
             guard var count = state.count(at: position) else {
-                position = .version(state.lostVersion)
-                return .lagged(version: state.lostVersion)
+                position = .after(.end(of: state.lost.version))
+                return .lagged(cursor: position.cursor)
             }
             while count < state.shownEver {
                 let next = state.kept[Int(count - state.dropped)]
                 count += 1
                 position = .count(count)
-                if next.version > known, next.concerns(client) { return .change(next.change, version: next.version) }
+                if next.cursor > known, next.concerns(client) { return .change(next.change, cursor: next.cursor) }
             }
             position = .count(count)
             if let failure = state.failure { throw failure }
@@ -272,14 +264,14 @@ extension ChangeFeed.State {
         switch position {
         case .count(let count):
             return count >= dropped ? count : nil
-        case .version(let version):
-            guard version >= lostVersion else { return nil }
-            // The versions are in order.
+        case .after(let cursor):
+            guard cursor >= lost else { return nil }
+            // The cursors are in order.
             var low = 0
             var high = kept.count
             while low < high {
                 let middle = (low + high) / 2
-                if kept[middle].version > version { high = middle } else { low = middle + 1 }
+                if kept[middle].cursor > cursor { high = middle } else { low = middle + 1 }
             }
             return dropped + UInt64(low)
         }

@@ -46,6 +46,11 @@ distributed actor Beacon: ViewAware {
     distributed var audience: Int { members }
 }
 
+extension ChangeCursor {
+    /// Returns the cursor of the first change of a version.
+    static func first(of version: UInt64) -> ChangeCursor { ChangeCursor(version: version, index: 0) }
+}
+
 extension Changes {
     /// The first so many.
     func first(_ count: Int) async throws -> [Publication<Replica.Change>] {

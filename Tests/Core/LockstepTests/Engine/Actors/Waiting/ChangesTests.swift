@@ -38,7 +38,7 @@ struct ChangesTests {
             let changes = beacons.map(\.group.changes)
             for level in 1...3 { _ = try await beacons[level % 3].light(level) }
             for changes in changes {
-                #expect(try await changes.first(3) == (1...3).map { .change(.lit($0), version: UInt64($0)) })
+                #expect(try await changes.first(3) == (1...3).map { .change(.lit($0), cursor: .first(of: UInt64($0))) })
             }
         }
     }
@@ -50,7 +50,7 @@ struct ChangesTests {
             _ = try await beacon.light(1)
             let changes = beacon.group.changes
             let version = try await beacon.light(2)
-            #expect(try await changes.first(1) == [.change(.lit(2), version: version)])
+            #expect(try await changes.first(1) == [.change(.lit(2), cursor: .first(of: version))])
         }
     }
 
@@ -60,8 +60,8 @@ struct ChangesTests {
             let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
             for level in 1...5 { _ = try await beacons[0].light(level) }
             _ = try await beacons[1].reached(5)
-            let rest: [News] = [.change(.lit(4), version: 4), .change(.lit(5), version: 5)]
-            for beacon in beacons { #expect(try await beacon.group.changes(after: 3).first(2) == rest) }
+            let rest: [News] = [.change(.lit(4), cursor: .first(of: 4)), .change(.lit(5), cursor: .first(of: 5))]
+            for beacon in beacons { #expect(try await beacon.group.changes(after: .end(of: 3)).first(2) == rest) }
         }
     }
 
@@ -71,10 +71,10 @@ struct ChangesTests {
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
             for level in 1...5 { _ = try await beacon.light(level) }
-            let expected: [News] = [.lagged(version: 2)] + (3...5).map { .change(.lit($0), version: UInt64($0)) }
+            let expected: [News] = [.lagged(cursor: .end(of: 2))] + (3...5).map { .change(.lit($0), cursor: .first(of: UInt64($0))) }
             #expect(try await changes.first(4) == expected)
-            #expect(try await beacon.group.changes(after: 1).first(4) == expected)
-            #expect(try await beacon.group.changes(after: 2).first(3) == Array(expected.dropFirst()))
+            #expect(try await beacon.group.changes(after: .end(of: 1)).first(4) == expected)
+            #expect(try await beacon.group.changes(after: .end(of: 2)).first(3) == Array(expected.dropFirst()))
         }
     }
 
@@ -97,6 +97,30 @@ struct ChangesTests {
         await leave(nodes)
     }
 
+    @Test("A reader that resumes after each change sees all changes of one update, on members and clients")
+    func resumesWithinAnUpdate() async throws {
+        let cluster = ClusterFixture(size: 2)
+        let nodes = try await cluster.found()
+        let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
+        let client = try await cluster.connect()
+        var cursor = ChangeCursor.end(of: try await beacons[0].light(0))
+        try await beacons[0].flash(Array(1...9))
+        _ = try await beacons[0].light(10)
+        for level in 1...10 {
+            let beacon = level % 3 == 2 ? try await client.group(Beacon.self, "beacon") : beacons[level % 3]
+            let news = try await beacon.group.changes(after: cursor).first(1)
+            // The handle keeps a client's session open.
+            withExtendedLifetime(beacon) {}
+            guard case .change(.lit(level), let next) = news[0] else {
+                Issue.record("\(news) came in place of level \(level)")
+                break
+            }
+            cursor = next
+        }
+        await client.close()
+        await leave(nodes)
+    }
+
     /// Of a version that is not whole any more, nothing is given.
     @Test("A slow reader skips the rest of a version whose changes were partly dropped")
     func leaveOutTheRestOfAVersion() async throws {
@@ -105,7 +129,7 @@ struct ChangesTests {
             let changes = beacon.group.changes
             try await beacon.flash([1, 2, 3])
             _ = try await beacon.light(4)
-            #expect(try await changes.first(2) == [.lagged(version: 1), .change(.lit(4), version: 2)])
+            #expect(try await changes.first(2) == [.lagged(cursor: .end(of: 1)), .change(.lit(4), cursor: .first(of: 2))])
         }
     }
 
@@ -115,7 +139,7 @@ struct ChangesTests {
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         let changes = beacons[0].group.changes
         await nodes[1].leave()
-        #expect(try await changes.first(1) == [.change(.seen(members: 1), version: 1)])
+        #expect(try await changes.first(1) == [.change(.seen(members: 1), cursor: .first(of: 1))])
         await leave(nodes)
     }
 
@@ -129,13 +153,13 @@ struct ChangesTests {
         let late = try await nodes[1].host("beacon") { Beacon(actorSystem: $0) }
         try await first.group.wait(forMembers: 2)
         let version = try await first.light(4)
-        guard case .lagged(let missed)? = try await late.group.changes(after: 1).first(1).first else {
+        guard case .lagged(let missed)? = try await late.group.changes(after: .end(of: 1)).first(1).first else {
             Issue.record("the newcomer cannot have what came before it")
             return
         }
-        #expect((3..<version).contains(missed))
+        #expect((3..<version).contains(missed.version))
         let next = try await late.group.changes(after: missed).first(1)
-        #expect(next == [.change(.lit(4), version: version)])
+        #expect(next == [.change(.lit(4), cursor: .first(of: version))])
         await leave(nodes)
     }
 
@@ -147,7 +171,7 @@ struct ChangesTests {
         _ = try await beacon.light(1)
         await nodes[0].leave()
         var reader = changes.makeAsyncIterator()
-        #expect(try await reader.next() == .change(.lit(1), version: 1))
+        #expect(try await reader.next() == .change(.lit(1), cursor: .first(of: 1)))
         #expect(await code { _ = try await reader.next() } == .notMember)
     }
 

@@ -168,16 +168,17 @@ struct HistoryTests {
             let seats = try await client.group(Seats.self, "seats")
             let before = seats.group.changes
             try await seats.close()
-            guard case .change(_, let version) = try await before.first(1)[0] else { throw CancellationError() }
+            guard case .change(_, let cursor) = try await before.first(1)[0] else { throw CancellationError() }
+            let version = cursor.version
             let after = seats.group.changes
             #expect(try await seats.take(1))
             await cluster.crash()
             _ = try await hostSeats(on: cluster.start("a"))
-            let late = try await client.group(Seats.self, "seats").group.changes(after: version - 1)
-            #expect(try await late.first(1) == [.lagged(version: version)])
+            let late = try await client.group(Seats.self, "seats").group.changes(after: .end(of: version - 1))
+            #expect(try await late.first(1) == [.lagged(cursor: .end(of: version))])
             try await seats.close()
             guard case .change(.closed, let next) = try await after.first(1)[0] else { throw CancellationError() }
-            #expect(next > version)
+            #expect(next.version > version)
             await client.close()
         }
     }

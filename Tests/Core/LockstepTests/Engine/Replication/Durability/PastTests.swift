@@ -107,11 +107,11 @@ struct PastTests {
     func leavesNothing() async throws {
         try await withFeeder { feeder, _ in
             try await feeder.feed(1)
-            var changes = feeder.group.changes(after: 0).makeAsyncIterator()
+            var changes = feeder.group.changes(after: .end(of: 0)).makeAsyncIterator()
             #expect(try await feeder.at(version: 1).fed() == 1)
             let next = try await feeder.pipeline.feed(2).receipt
-            #expect(try await changes.next() == .change(1, version: 1))
-            #expect(try await changes.next() == .change(2, version: next.version))
+            #expect(try await changes.next() == .change(1, cursor: .first(of: 1)))
+            #expect(try await changes.next() == .change(2, cursor: .first(of: next.version)))
             let channel = try feeder.group.channel
             while channel.past.withLock({ $0?.hasThread == true }) { try await Task.sleep(for: .milliseconds(50)) }
             #expect(try await feeder.at(version: next.version).fed() == 2)
