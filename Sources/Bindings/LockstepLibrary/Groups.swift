@@ -97,7 +97,8 @@ private final class Watch: Resource {
         var next = position.withLock { $0 }
         var outcome =
             switch try await next.next() {
-            case .change(let change, let cursor): Outcome(value: change.bytes, number: cursor.version, index: UInt64(clamping: cursor.index))
+            case .change(let change, let cursor):
+                Outcome(value: change.bytes, number: cursor.version, index: UInt64(clamping: cursor.index))
             case .lagged(let cursor): Outcome(number: cursor.version, index: UInt64(clamping: cursor.index))
             case nil: throw CancellationError()
             }

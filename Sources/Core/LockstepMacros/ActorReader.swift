@@ -12,6 +12,7 @@ struct ActorReader {
     private let surroundings: Surroundings
     /// Returns a token's source location.
     private let place: (TokenSyntax) -> SourcePlace?
+    private lazy var workReader = DeferredWorkReader(declaration)
     private var propertyCount = 0
     /// The level of the last migration.
     var migrated = 1
@@ -135,9 +136,9 @@ extension ActorReader {
             if let mistake = function.mistake {
                 report(mistake)
             } else {
-                add(
-                    MethodDescription(function, at: place(function.name), overloads: overloads), at: function.name,
-                    to: &members)
+                var method = MethodDescription(function, at: place(function.name), overloads: overloads)
+                if method.kind == .update { method.deferredWork = workReader.work(of: function) }
+                add(method, at: function.name, to: &members)
             }
             checkLevel(of: function.attributes.first(named: "Since"))
         }

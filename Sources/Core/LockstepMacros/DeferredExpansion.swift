@@ -18,7 +18,7 @@ extension ActorDescription {
 extension MethodDescription {
     fileprivate var deferredMethod: String {
         encoding(
-            for: "self.outlet.leave", effects: "throws", returning: "Lockstep.EffectID",
+            for: "self.outlet.leave", effects: "", returning: "Lockstep.EffectID",
             summary: "/// Leaves a call of `\(fullName)`.", attributes: ["@discardableResult"])
     }
 }

@@ -22,8 +22,8 @@ extension MethodDescription {
     fileprivate func deliverCase(isOfShard: Bool) -> String {
         let statements =
             parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
-            + admission + [decoding]
-            + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["call.reply { \(invocation) }"])
+            + admission + roomChecks + [decoding]
+            + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["\(reply) { \(invocation) }"])
         let shorter = shorterForms.map { form in
             condition(of: form).map { "\(form.number) where \($0)" } ?? "\(form.number)"
         }
@@ -37,8 +37,16 @@ extension MethodDescription {
         [
             "let keys = \(namedKeys(among: parameters.indices.map { "a\($0)" }))",
             "guard self.lockstepShard.admits(&call, keys, isQuery: \(isQuery), in: self) else { return }",
-            "call.reply { try self.lockstepShard.run(keys) { \(invocation) } }",
+            "\(reply) { try self.lockstepShard.run(keys) { \(invocation) } }",
         ]
+    }
+
+    /// The function that runs the method and answers the call.
+    private var reply: String { kind == .update ? "call.reply(in: self.actorSystem)" : "call.reply" }
+
+    /// The checks that the group has room for the work that the method may leave.
+    private var roomChecks: [String] {
+        deferredWork.map { "guard call.admits(.\($0.rawValue), in: self.actorSystem) else { return }" }
     }
 
     /// The check of the group's level.

@@ -42,7 +42,8 @@ extension MethodDescription {
         isMutating: Bool = false
     ) -> String {
         declaring(
-            encode(for: receiver, after: keys), effects: effects, returning: result, summary: summary,
+            encode(for: effects.isEmpty ? receiver : "try \(receiver)", after: keys), effects: effects,
+            returning: result, summary: summary,
             attributes: attributes, isMutating: isMutating)
     }
 
@@ -96,7 +97,7 @@ extension MethodDescription {
     private func encode(_ parameters: [Parameter], as number: MethodNumber, for receiver: String, after keys: String?)
         -> String
     {
-        let send = "try \(receiver)(\(keys.map { "\($0), " } ?? "")\(number))"
+        let send = "\(receiver)(\(keys.map { "\($0), " } ?? "")\(number))"
         if parameters.isEmpty { return "\(send) { _ in }" }
         // The user may have a parameter of the closure's name.
         let arguments = "call".avoiding(parameters.map(\.name))

@@ -36,6 +36,8 @@ struct MethodDescription {
     /// The forms in which calls omit default values, from the longest to the shortest.
     var shorterForms: [MethodForm] = []
     let kind: Kind
+    /// The kinds of work that the update may leave for later.
+    var deferredWork: [DeferredWorkReader.Work] = []
     let canThrow: Bool
     /// The error type as spelled; nil without a typed `throws`.
     let failure: String?

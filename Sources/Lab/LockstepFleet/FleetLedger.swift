@@ -41,8 +41,8 @@ distributed actor FleetLedger {
     }
 
     /// Requests an external effect for a caller's update.
-    distributed func askForEffect(_ sequence: UInt64, of caller: UInt64) throws {
-        try perform(Effect(caller: caller, sequence: sequence))
+    distributed func askForEffect(_ sequence: UInt64, of caller: UInt64) {
+        perform(Effect(caller: caller, sequence: sequence))
     }
 
     /// The result of a caller's last update.

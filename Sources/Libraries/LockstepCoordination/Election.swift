@@ -110,7 +110,8 @@ public struct Election: Sendable {
                 guard let known else { return try await look() }
                 while true {
                     switch try await changes.next() {
-                    case .change(.leads(office, let leader), let cursor)? where cursor.version > known: return .some(leader)
+                    case .change(.leads(office, let leader), let cursor)? where cursor.version > known:
+                        return .some(leader)
                     case .lagged?: return try await look()
                     default: break
                     }

@@ -102,15 +102,15 @@ struct HandleTests {
 
     @Test("A deferred update returns an `EffectID`")
     func leavesUpdatesForLater() {
-        let _: (Shelf.Deferred) -> (Int, String) throws -> EffectID = Shelf.Deferred.receive(_:of:)
-        let _: (Shelf.Deferred) throws -> Void = { shelf in
-            try shelf.receive(1)
-            try shelf.clear()
+        let _: (Shelf.Deferred) -> (Int, String) -> EffectID = Shelf.Deferred.receive(_:of:)
+        let _: (Shelf.Deferred) -> Void = { shelf in
+            shelf.receive(1)
+            shelf.clear()
         }
-        let _: (Awkward.Deferred) throws -> EffectID = { awkward in
-            try awkward.call(1, group: 2, error: 3, hasher: 4)
+        let _: (Awkward.Deferred) -> EffectID = { awkward in
+            awkward.call(1, group: 2, error: 3, hasher: 4)
         }
-        let _: (Box<Int>.Deferred) -> (Int) throws -> EffectID = Box<Int>.Deferred.put(_:)
+        let _: (Box<Int>.Deferred) -> (Int) -> EffectID = Box<Int>.Deferred.put(_:)
     }
 
     @Test("An actor may use the names `group`, `pipeline` and `Pipeline`")

@@ -44,8 +44,8 @@ distributed actor Accounts {
     distributed func copyNote(of account: String) -> [UInt8]? { notes[account] }
 
     @Keyed(by: "account")
-    distributed func depositLater(_ amount: Int, to other: String, from account: String) throws {
-        try after(.zero).deposit(amount, to: other)
+    distributed func depositLater(_ amount: Int, to other: String, from account: String) {
+        after(.zero).deposit(amount, to: other)
     }
 
     /// Uses a key that the macro cannot see.
@@ -77,8 +77,8 @@ distributed actor Accounts {
 distributed actor Payroll: ResultAware {
     private var results: [Int] = []
 
-    distributed func pay(_ amount: Int, from payer: String, to payee: String) throws {
-        try call(Accounts.self, "accounts", shards: 1).transfer(amount, from: payer, to: payee)
+    distributed func pay(_ amount: Int, from payer: String, to payee: String) {
+        call(Accounts.self, "accounts", shards: 1).transfer(amount, from: payer, to: payee)
     }
 
     func effectSucceeded(_ result: EffectResult) { results.append((try? result.value()) ?? .min) }

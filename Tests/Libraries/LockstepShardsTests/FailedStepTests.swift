@@ -25,8 +25,8 @@ distributed actor Bookings {
     }
 
     @Keyed(by: "guest")
-    distributed func book(for guest: String) throws {
-        charges[try perform(guest)] = guest
+    distributed func book(for guest: String) {
+        charges[perform(guest)] = guest
         seats[guest, default: 0] += 1
     }
 
@@ -46,7 +46,7 @@ distributed actor Bookings {
     func effectFailed(_ failure: EffectFailure) {
         guard let guest = charges.removeValue(forKey: failure.id) else { return }
         writeUnseenByTheMacro(guest)
-        do { try after(.zero).release(guest) } catch { Issue.record(error) }
+        after(.zero).release(guest)
     }
 }
 

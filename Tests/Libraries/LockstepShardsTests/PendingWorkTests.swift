@@ -21,11 +21,11 @@ private enum Old {
 
         private var reminders = KeyedMap<String, Int>()
 
-        distributed func leave(_ work: PendingWork) throws {
+        distributed func leave(_ work: PendingWork) {
             switch work {
-            case .timer: try after(.seconds(3600)).remind(["ann"])
-            case .effect: try perform(.mail(to: "ann"))
-            case .call: try call(Office.self, "office").file(1)
+            case .timer: after(.seconds(3600)).remind(["ann"])
+            case .effect: perform(.mail(to: "ann"))
+            case .call: call(Office.self, "office").file(1)
             }
         }
 
@@ -45,7 +45,7 @@ private enum New {
 
         private var reminders = KeyedMap<String, Int>()
 
-        distributed func leave(_ work: PendingWork) throws { try call(Office.self, "office").file(1, under: "a") }
+        distributed func leave(_ work: PendingWork) { call(Office.self, "office").file(1, under: "a") }
     }
 }
 

@@ -56,14 +56,14 @@ enum References {
         distributed func set(_ value: Int) { sum = value }
         distributed var total: Int { sum }
         distributed func meet(_ other: Tally) { peer = other }
-        distributed func tellPeer(_ amount: Int) throws { if let peer { try call(peer).add(amount) } }
+        distributed func tellPeer(_ amount: Int) { if let peer { call(peer).add(amount) } }
         distributed func refuse() throws { throw Elsewhere(tally: self) }
         @Query distributed func knownPeer() -> Tally? { peer }
 
-        distributed func showItself() throws -> [Tally] {
+        distributed func showItself() -> [Tally] {
             peer = self
             publish(self)
-            try perform(self)
+            perform(self)
             return [self]
         }
     }

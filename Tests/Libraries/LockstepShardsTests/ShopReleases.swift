@@ -41,8 +41,8 @@ enum FirstShop {
         }
 
         @Keyed(by: "item") distributed func plan(_ item: String) throws {
-            try after(.seconds(3600)).receive(100, of: item)
-            try perform(.mail(to: item))
+            after(.seconds(3600)).receive(100, of: item)
+            perform(.mail(to: item))
         }
 
         @Keyed(by: "item") distributed func take(_ quantity: Int, of item: String) {
@@ -105,8 +105,8 @@ enum SecondShop {
         }
 
         @Keyed(by: "item") distributed func plan(_ item: String) throws {
-            try after(.seconds(3600)).receive(100, of: item)
-            try perform(.mail(to: item))
+            after(.seconds(3600)).receive(100, of: item)
+            perform(.mail(to: item))
         }
 
         @Renamed(from: "take(_:of:)") @Keyed(by: "item")

@@ -14,17 +14,17 @@ distributed actor Meter {
         return count
     }
 
-    distributed func add(inSeconds seconds: Int) throws { _ = try after(.seconds(seconds)).add() }
+    distributed func add(inSeconds seconds: Int) { after(.seconds(seconds)).add() }
 
-    distributed func addEveryMinute() throws {
+    distributed func addEveryMinute() {
         count += 1
-        _ = try after(.seconds(60)).addEveryMinute()
+        after(.seconds(60)).addEveryMinute()
     }
 
-    distributed func relay(inSeconds seconds: Int) throws { _ = try after(.seconds(seconds)).callOther(seconds) }
+    distributed func relay(inSeconds seconds: Int) { after(.seconds(seconds)).callOther(seconds) }
 
-    distributed func callOther(_ seconds: Int) throws {
-        _ = try call(Meter.self, "other").add(inSeconds: seconds)
+    distributed func callOther(_ seconds: Int) {
+        call(Meter.self, "other").add(inSeconds: seconds)
     }
 
     distributed func time() -> Timestamp { context.now }

@@ -142,7 +142,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let corruptMemory = Code("corruptMemory")
         /// The group has delivered as much as one view can count, and has stopped.
         public static let countersExhausted = Code("countersExhausted")
-        /// An update left more for later than its group can keep. Nothing was left.
+        /// The group has no room for the timers, calls or effects of an update.
         public static let outboxFull = Code("outboxFull")
         /// A method of a sharded actor has used a key that it had not named. That access did nothing.
         public static let keyNotNamed = Code("keyNotNamed")

@@ -137,7 +137,7 @@ extension MethodDescription {
 
     fileprivate var keyedDeferredMethod: String {
         encoding(
-            for: "self.outlet.leave", after: ownKeys, effects: "throws", returning: "Lockstep.EffectID",
+            for: "self.outlet.leave", after: ownKeys, effects: "", returning: "Lockstep.EffectID",
             summary: "/// Leaves a call of `\(fullName)`.", attributes: ["@discardableResult"])
     }
 }

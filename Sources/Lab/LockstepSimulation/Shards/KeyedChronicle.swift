@@ -17,11 +17,11 @@ distributed actor KeyedChronicle {
 
     /// Lets a timer add a call, or a call from this shard to the whole actor. `entry` only chooses the shard.
     @Keyed(by: "entry")
-    distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) throws {
+    distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) {
         if byTimer {
-            try after(.milliseconds(5)).add(number, to: keys)
+            after(.milliseconds(5)).add(number, to: keys)
         } else {
-            try call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
+            call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
         }
     }
 
@@ -50,11 +50,11 @@ enum SecondRelease {
         }
 
         @Keyed(by: "entry")
-        distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) throws {
+        distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) {
             if byTimer {
-                try after(.milliseconds(5)).add(number, to: keys)
+                after(.milliseconds(5)).add(number, to: keys)
             } else {
-                try call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
+                call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
             }
         }
 

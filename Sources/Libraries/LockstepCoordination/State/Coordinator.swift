@@ -292,7 +292,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
                 "The queues have \(pauseCount) delayed items, which is the limit. Add the item to \"\(key)\" when some are due."
             )
         }
-        try after(delay).resume(item, of: key)
+        try checkingLimits { after(delay).resume(item, of: key) }
         if context.level >= 2 { pauseCount += 1 }
     }
 
@@ -431,12 +431,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         takeBack(from: (view.change.left + view.change.failed).map { .member($0.incarnation) })
         let silent = view.change.silent.map(\.incarnation)
         guard !silent.isEmpty else { return }
-        do {
-            try after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
-        } catch {
-            preconditionFailure(
-                "a coordinator leaves one timer for a view, and `pausesMax` keeps room for it: \(error)")
-        }
+        after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
     }
 
     /// A client knows when its session may have ended: see ``Group/timeSinceLeaseExpired``.

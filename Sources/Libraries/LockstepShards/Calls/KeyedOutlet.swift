@@ -9,13 +9,15 @@ public struct KeyedOutlet: Sendable {
     }
 
     /// Leaves the call of a method, by its number in the actor's schema.
-    ///
-    /// - Throws: `outboxFull` or `encodingFailed`; then nothing was left.
-    public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws
+    public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void)
         -> EffectID
     {
-        try keys.check()
-        return try outlet(keys.firstSlot).leave(method, arguments)
+        do {
+            try keys.check()
+        } catch {
+            return outlet(0).fail(error)
+        }
+        return outlet(keys.firstSlot).leave(method, arguments)
     }
 }
 

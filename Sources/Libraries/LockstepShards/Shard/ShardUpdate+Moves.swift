@@ -68,7 +68,9 @@ extension ShardUpdate {
         let epoch = try WireWriter.bytes(of: shard.state.epoch)
         let due = system.context.now + .microseconds(order.pause)
         // A shard that has no room for another timer goes on at once.
-        let timer = try? Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
+        let timer = try? system.checkingLimits {
+            Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
+        }
         if timer == nil { try sendNextPart() }
     }
 
@@ -82,13 +84,13 @@ extension ShardUpdate {
             part.slots = order.nextSlots ?? firstChunk(of: slots)
             // An entry may have grown since the check before the resize. It cannot change once its slot is given up.
             if order.checksEntries == true, !canMove(part.slots) {
-                try map.noteStopped(order.number, keeping: order.slots, inEpoch: shard.state.epoch)
+                map.noteStopped(order.number, keeping: order.slots, inEpoch: shard.state.epoch)
                 return try beginNextOrder()
             }
             part.holds = giveUp(part.slots, to: order.to)
             shard.state.orders[0].slots = Array(RangeSet(order.slots).subtracting(RangeSet(part.slots)).ranges)
         } else {
-            try map.noteMoved(order.number, inEpoch: shard.state.epoch)
+            map.noteMoved(order.number, inEpoch: shard.state.epoch)
             return try beginNextOrder()
         }
         try addEntries(to: &part, of: order)

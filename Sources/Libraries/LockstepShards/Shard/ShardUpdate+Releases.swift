@@ -49,13 +49,13 @@ extension ShardUpdate {
     func receiveAtItsLevel(_ message: ShardMessage) throws {
         let hasTimer = shard.state.awaitingLevel != nil
         try receiveReady(among: (shard.state.awaitingLevel ?? []) + [message])
-        if !hasTimer { try planRetry() }
+        if !hasTimer { planRetry() }
     }
 
     /// Takes the waiting messages whose level this group has reached.
     func retryMessages() throws {
         try receiveReady(among: shard.state.awaitingLevel ?? [])
-        try planRetry()
+        planRetry()
     }
 
     private func receiveReady(among messages: [ShardMessage]) throws {
@@ -70,7 +70,7 @@ extension ShardUpdate {
         for message in ready { try receive(message) }
     }
 
-    private func planRetry() throws {
+    private func planRetry() {
         guard shard.state.awaitingLevel != nil else { return }
         shard.log?.error(
             "messages of other shards wait for this shard's level",
@@ -78,6 +78,6 @@ extension ShardUpdate {
                 "A member that hosts this shard runs an earlier release than the other shards. Upgrade or stop that member."
         )
         let outlet = Outlet(system, due: system.context.now + Self.levelPause)
-        _ = try outlet.leave(ShardMethod.retry.number) { try $0.add([UInt8]()) }
+        _ = outlet.leave(ShardMethod.retry.number) { try $0.add([UInt8]()) }
     }
 }

@@ -37,7 +37,7 @@ extension ShardUpdate {
             try carry(transaction)
         } else {
             // A shard that has begun empty again waits for an epoch that has long begun. A survey reveals that.
-            if shard.state.earlyCalls.isEmpty { try map.beginSurvey(replacing: nil) }
+            if shard.state.earlyCalls.isEmpty { map.beginSurvey(replacing: nil) }
             shard.state.earlyCalls.append(transaction)
         }
         return .postponed(ticket: ticket)
@@ -115,6 +115,10 @@ extension ShardUpdate {
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
     private func run(_ transaction: inout CrossShardTransaction) -> EncodedOutcome {
         if let error = system.skipError { return EncodedOutcome(.failure(error)) }
+        // A full outbox must not refuse a timer that has waited for its keys.
+        let origin = system.origin
+        if case .timer = transaction.caller { system.origin = .timer }
+        defer { system.origin = origin }
         let received = transaction.borrowed
         let saved = received.isEmpty ? nil : visit(KeyedMapVisit(.save))
         var failure: (any Error)?

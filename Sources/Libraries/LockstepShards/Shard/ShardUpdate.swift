@@ -84,7 +84,7 @@ struct ShardUpdate {
         let expected = shard.state.received[message.from, default: 0] + 1
         shard.state.received[message.from] = message.sequence
         if message.sequence != expected || message.epoch != shard.state.epoch {
-            try halt(
+            halt(
                 "shard \(index) has received message \(message.sequence) of \(name(of: message.from)) in place of \(expected)",
                 inEpoch: message.epoch)
         }
@@ -182,9 +182,9 @@ struct ShardUpdate {
     // MARK: - Surveys
 
     /// Stops all calls, because shards have gone on from different moments.
-    private func halt(_ reason: String, inEpoch epoch: Int = 0) throws {
+    private func halt(_ reason: String, inEpoch epoch: Int = 0) {
         shard.state.halt = shard.state.halt ?? reason
-        try map.halt(because: reason, inEpoch: max(epoch, shard.state.epoch))
+        map.halt(because: reason, inEpoch: max(epoch, shard.state.epoch))
     }
 
     /// Pings every shard with which this one has exchanged messages. A lost message shows as a gap before the ping or its answer.
@@ -204,7 +204,7 @@ struct ShardUpdate {
     /// Stops all calls if a peer has received more messages than this shard has sent to that peer.
     private func compare(_ received: Int, with peer: Int) throws {
         guard received > shard.state.sent[peer, default: 0] else { return }
-        try halt("shard \(peer) has received messages that shard \(index) has not sent")
+        halt("shard \(peer) has received messages that shard \(index) has not sent")
     }
 
     private func notePong(of survey: Int) throws {
@@ -232,7 +232,7 @@ struct ShardUpdate {
             } else {
                 state.conflicting.first.map { .conflicting(map: $0.name) }
             }
-        try map.note(
+        map.note(
             ShardReport(
                 shard: index, survey: survey, slots: Array(wholeSlots.ranges), orders: state.orders.map(\.number),
                 entries: counted.total, heldSlots: state.holds.count, damage: damage))

@@ -518,7 +518,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     private func scheduleSweep(after delay: Duration) {
         // If the group has no room for a timer, the orphans stay listed, and the next orphan tries again.
-        let timer = try? after(delay).sweep()
+        let timer = try? checkingLimits { after(delay).sweep() }
         isSweepDue = timer != nil
     }
 
@@ -544,7 +544,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         blocks.cut(content, at: 0, blocksMax: TreeLimits.immediateRemovalsMax)
         guard blocks.has(content) else { return }
         do {
-            try after(.zero).removeBlocks(of: content)
+            try checkingLimits { after(.zero).removeBlocks(of: content) }
         } catch {
             // The group has no room for a timer, and no later update would find these blocks.
             blocks.cut(content, at: 0)

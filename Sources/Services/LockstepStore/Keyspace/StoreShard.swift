@@ -90,7 +90,8 @@ distributed actor StoreShard: ResultAware {
         let delivery = Publisher.Delivery(
             ticket: publisher.ticket, messages: response.notices?.filter(\.isMessage) ?? [])
         // If the outbox is full, the messages stay in the response, and the node publishes them itself.
-        guard !delivery.messages.isEmpty, (try? call(publisher.receiver, with: delivery)) != nil else { return }
+        guard !delivery.messages.isEmpty, (try? checkingLimits({ call(publisher.receiver, with: delivery) })) != nil
+        else { return }
         response.notices?.removeAll(where: \.isMessage)
         response.hasPublished = true
     }
@@ -269,7 +270,8 @@ distributed actor StoreShard: ResultAware {
     private func sendBacklog(of key: Key, from shard: Int) {
         guard var backlog = backlogs[key], backlog.inFlight == 0 || backlog.sender == shard else { return }
         // After a full outbox, an arrival or a sweep tries again.
-        while let next = backlog.waiting.first, let id = try? call(next.callback, with: next.change) {
+        while let next = backlog.waiting.first, let id = try? checkingLimits({ call(next.callback, with: next.change) })
+        {
             _ = backlog.waiting.popFirst()
             backlog.inFlight += 1
             backlog.sender = shard
@@ -294,7 +296,7 @@ distributed actor StoreShard: ResultAware {
                 if local.contains(key.keyPosition) {
                     try noteArrival(of: key)
                 } else {
-                    try after(.zero).noteArrival(of: key)
+                    try checkingLimits { after(.zero).noteArrival(of: key) }
                 }
             }
         } catch {

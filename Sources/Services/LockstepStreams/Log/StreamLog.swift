@@ -87,7 +87,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     /// Deletes a stream at once, and leaves its batches and positions to a timer.
     package distributed func delete(_ name: String) throws {
         let stream = try stream(name)
-        try after(.zero).discard(stream.number)
+        try checkingLimits { after(.zero).discard(stream.number) }
         if let timer = stream.alarm.timer { cancel(timer) }
         publish(.deleted(stream: name), to: Set(followers.removeValue(forKey: stream.number) ?? []))
         for id in stream.partitions { partitions[id] = nil }
@@ -117,7 +117,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             try? change(key.group) { $0.positionCount -= 1 }
         }
         let mayHaveMore = max(batchKeys.count, positionKeys.count) == LogLimits.removalsMax
-        if mayHaveMore { try after(.zero).discard(number) }
+        if mayHaveMore { try checkingLimits { after(.zero).discard(number) } }
     }
 
     /// Returns the streams with some names, without the names that have no stream. For nil it returns all streams.
@@ -313,7 +313,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     /// Makes the timer of a stream fire no later than a time. Does nothing for nil.
     private func setAlarm(of name: String, by time: Int?) throws {
         guard let time, let alarm = streams[name]?.alarm, time < alarm.time else { return }
-        let timer = try after(.milliseconds(time - now)).trim(name, at: time)
+        let timer = try checkingLimits { after(.milliseconds(time - now)).trim(name, at: time) }
         streams[name]?.alarm = Alarm(timer: timer, time: time)
         if let former = alarm.timer { cancel(former) }
     }
@@ -417,7 +417,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let result = try body(&group)
 
         if let time = group.nextDeadline, time < group.alarm.time {
-            let timer = try after(.milliseconds(max(0, time - now))).expireMembers(of: name)
+            let timer = try checkingLimits { after(.milliseconds(max(0, time - now))).expireMembers(of: name) }
             if let former = group.alarm.timer { cancel(former) }
             group.alarm = Alarm(timer: timer, time: time)
         }
@@ -595,7 +595,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 guard !next.isEmpty else { break }
                 for delivery in next {
                     // If the outbox is full, the offset stays, and the next answer or append sends the record.
-                    guard let id = try? call(consumer.callback, with: delivery) else {
+                    guard let id = try? checkingLimits({ call(consumer.callback, with: delivery) }) else {
                         consumer.places[index] = 0
                         break feeding
                     }

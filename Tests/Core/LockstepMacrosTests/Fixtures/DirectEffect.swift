@@ -4,7 +4,7 @@ import Lockstep
 @Replicated
 distributed actor DirectEffect {
     @Direct
-    distributed func later() throws { try self.after(.seconds(1)).end() }
+    distributed func later() { self.after(.seconds(1)).end() }
     // expected-error @-1 {{'after' leaves something in the state of every replica, and a direct method runs on one; remove '@Direct' or leave it in an update}}
 
     distributed func end() {}

@@ -199,7 +199,8 @@ struct ClientTests {
         let first = try await beacon.light(0)
         let changes = beacon.group.changes
         // The client never receives the changes before its first watch, and says so although the group is quiet.
-        #expect(try await beacon.group.changes(after: .end(of: first - 1)).first(1) == [.lagged(cursor: .end(of: first))])
+        #expect(
+            try await beacon.group.changes(after: .end(of: first - 1)).first(1) == [.lagged(cursor: .end(of: first))])
         async let lit = changes.lit(upTo: 60)
         for level in 1...30 { _ = try await beacons[2].light(level) }
         await nodes[0].leave()

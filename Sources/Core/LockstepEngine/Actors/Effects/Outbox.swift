@@ -60,9 +60,9 @@ struct Outbox {
         }
     }
 
-    /// The most external effects.
+    /// The limit of external effects: see ``DeferredWork/limit``.
     static let effectsMax = 1 << 14
-    /// The most calls. A ``Throttle`` keeps their number far below this, unless a target is down.
+    /// The limit of calls. A ``Throttle`` keeps their number far below this, unless a target is down.
     static let callsMax = 1 << 18
     /// The most external effects that run at once.
     private static let runningMax = 16
@@ -100,33 +100,18 @@ struct Outbox {
 
     // MARK: - In the order
 
-    mutating func add(effect: [UInt8], at place: EffectID.Place) throws(LockstepError) {
-        guard effects.count < Self.effectsMax else { throw Self.full(effects.count, "effects") }
+    mutating func add(effect: [UInt8], at place: EffectID.Place) {
         effects.add(Entry(bytes: effect), at: place)
         effectOrder.append(place)
         hasNews = true
     }
 
-    mutating func add(_ call: Call, to target: GroupID) throws(LockstepError) {
-        guard callCount < Self.callsMax || call.isOfRuntime else { throw Self.full(callCount, "calls") }
-        append(call, to: target)
-    }
-
-    private mutating func append(_ call: Call, to target: GroupID) {
+    mutating func add(_ call: Call, to target: GroupID) {
         callCount += 1
         digest = digest &+ call.digest
         guard calls[target]?.append(call) == nil else { return }
         calls[target] = [call]
         noteNews(of: target)
-    }
-
-    private static func full(_ count: Int, _ things: String) -> LockstepError {
-        LockstepError(
-            .outboxFull,
-            """
-            The group's outbox has \(count) \(things), which is the limit. Its target does not keep up, or cannot be \
-            reached; the log says why.
-            """)
     }
 
     /// Removes the work that a job has done.
@@ -221,13 +206,13 @@ struct Outbox {
         let entries = try reader.read(Self.name, or: [EffectID.Place: Entry]())
         for (place, entry) in entries.sorted(by: { $0.key < $1.key }) {
             if let target = entry.target {
-                append(try Call(ofFormat3: entry.bytes, at: place, type: target.type), to: target.group)
+                add(try Call(ofFormat3: entry.bytes, at: place, type: target.type), to: target.group)
             } else {
-                try add(effect: entry.bytes, at: place)
+                add(effect: entry.bytes, at: place)
             }
         }
         for (target, queue) in try reader.read(Self.callsName, or: [GroupID: Deque<Call>]()) {
-            for call in queue { append(call, to: target) }
+            for call in queue { add(call, to: target) }
         }
         beginAgain()
     }

@@ -43,12 +43,7 @@ struct Timers {
     var earliest: Timestamp? { pending.values.values.lazy.map(\.due).min() }
 
     /// Sets a timer in an update, whose time is `present`.
-    mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) throws(LockstepError) {
-        guard count < Self.countMax else {
-            throw LockstepError(
-                .outboxFull, "The group has \(count) timers, which is the limit: cancel those that are not needed."
-            )
-        }
+    mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) {
         if latest.version != place.version { latest = (place.version, now()) }
         pending.add(timer, at: place)
         noteDue(place, timer, since: latest.ranAt, present: present)

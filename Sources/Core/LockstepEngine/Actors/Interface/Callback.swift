@@ -4,7 +4,7 @@
 /// // In the program:
 /// try await alarms.subscribe(Callback<Alarm>(Pager.self, in: "pager", method: "page(_:)"))
 /// // In an update of `alarms`:
-/// for subscriber in subscribers { try call(subscriber, with: alarm) }
+/// for subscriber in subscribers { call(subscriber, with: alarm) }
 /// ```
 public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codable {
     /// The group that is called.
@@ -39,11 +39,9 @@ public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codabl
 
 extension ReplicatedActor {
     /// Leaves a call of a callback, with the guarantees of ``call(_:)``.
-    ///
-    /// - Throws: ``LockstepError/Code/outboxFull`` or ``LockstepError/Code/encodingFailed``; then nothing was left.
     @discardableResult
-    public func call<Argument>(_ callback: Callback<Argument>, with argument: Argument) throws -> EffectID {
-        try Outlet(actorSystem, callback.group, actorType: callback.actorType).leave(callback.method) {
+    public func call<Argument>(_ callback: Callback<Argument>, with argument: Argument) -> EffectID {
+        Outlet(actorSystem, callback.group, actorType: callback.actorType).leave(callback.method) {
             try $0.add(argument)
         }
     }

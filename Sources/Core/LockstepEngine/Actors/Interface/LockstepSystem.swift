@@ -47,6 +47,11 @@ public final class LockstepSystem: DistributedActorSystem {
         var effects = Effects()
         /// The number of effects that this update has requested.
         var leftCount = 0
+        /// The first error that has kept the running method from leaving work.
+        var leaveFailure: (any Error)?
+        /// True inside ``LockstepSystem/checkingLimits(_:)``.
+        var isCheckingLimits = false
+        var heldCalls = 0
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -125,12 +130,16 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Lets an update schedule an effect or a timer under a new ID.
     func leave(_ body: (EffectID, Timestamp, inout Effects) throws -> Void) throws -> EffectID {
         checkMayLeave()
-        let context = running.value.context
-        let place = EffectID.Place(version: context.version, index: running.value.leftCount, history: context.history)
-        let id = EffectID(group: context.group, place: place)
-        try body(id, context.now, &running.value.effects)
+        let id = nextEffectID
+        try body(id, running.value.context.now, &running.value.effects)
         running.value.leftCount += 1
         return id
+    }
+
+    private var nextEffectID: EffectID {
+        let context = running.value.context
+        let place = EffectID.Place(version: context.version, index: running.value.leftCount, history: context.history)
+        return EffectID(group: context.group, place: place)
     }
 
     /// Cancels a timer; returns false if it is not pending.
@@ -237,6 +246,77 @@ public final class LockstepSystem: DistributedActorSystem {
     /// This node's place among the replicas.
     var place: Int { running.value.place }
 
+    // MARK: - Work that cannot be left
+
+    /// The number of calls that wait outside the outbox, and count against its limit. It must be equal on all replicas.
+    package var heldCalls: Int {
+        get { running.value.heldCalls }
+        set { running.value.heldCalls = newValue }
+    }
+
+    private func count(of work: DeferredWork) -> Int {
+        switch work {
+        case .timers: running.value.effects.timers.count
+        case .calls: running.value.effects.outbox.callCount + heldCalls
+        case .effects: running.value.effects.outbox.count - running.value.effects.outbox.callCount
+        }
+    }
+
+    /// Returns the error with which a method that may leave `work` is refused; nil if the method may run.
+    func refusal(ofMethodLeaving work: DeferredWork) -> LockstepError? {
+        // A timer has no caller that could try again.
+        if case .timer = origin { return nil }
+        let count = count(of: work)
+        return count < work.limit ? nil : work.refusal(at: count)
+    }
+
+    /// Throws ``LockstepError/Code/outboxFull`` unless the running update may leave one more piece of work.
+    package func checkRoom(for work: DeferredWork) throws(LockstepError) {
+        checkMayLeave()
+        let count = count(of: work)
+        let bound = running.value.isCheckingLimits ? work.limit : work.capacity
+        guard count < bound else { throw work.refusal(at: count) }
+    }
+
+    /// Records that the running update could not leave some work, and returns an ID that names no work.
+    package func noteLeaveFailure(_ error: any Error) -> EffectID {
+        checkMayLeave()
+        if running.value.leaveFailure == nil { running.value.leaveFailure = error }
+        let id = nextEffectID
+        // `checkingLimits` throws, so the actor never gets this ID.
+        if !running.value.isCheckingLimits { running.value.leftCount += 1 }
+        return id
+    }
+
+    /// Returns the first error that has kept the running method from leaving work, and forgets that error.
+    @usableFromInline
+    package func takeLeaveFailure() -> (any Error)? {
+        guard let failure = running.value.leaveFailure else { return nil }
+        running.value.leaveFailure = nil
+        guard var error = failure as? LockstepError else { return failure }
+        error.followsAnEffect = true
+        return error
+    }
+
+    /// Logs the error that has kept a handler from leaving work. A handler has no caller that could get the error.
+    func logLeaveFailure() {
+        guard let error = takeLeaveFailure(), !isReplaying else { return }
+        logger.error(
+            "a handler's timer, call or effect was dropped",
+            metadata: ["group": "\(running.value.context.group)", "error": "\(error)"])
+    }
+
+    /// Runs a request for one piece of work, and throws if the group is at its limit or the work cannot be encoded.
+    package func checkingLimits(_ request: () -> EffectID) throws -> EffectID {
+        checkMayLeave()
+        let earlier = running.value.leaveFailure.take()
+        let wasChecking = exchange(&running.value.isCheckingLimits, with: true)
+        let id = request()
+        running.value.isCheckingLimits = wasChecking
+        if let failure = exchange(&running.value.leaveFailure, with: earlier) { throw failure }
+        return id
+    }
+
     // MARK: - State of the replica beside the actor's own
 
     private static let lastChangesName = "lockstep.changes"
@@ -294,6 +374,7 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     func end() {
+        if running.value.leaveFailure != nil { logLeaveFailure() }
         running.value.phase = .outside
         if referenceScope != nil { ReferenceScope.current = nil }
     }

@@ -25,19 +25,34 @@ public struct Outlet: Sendable {
 
     /// Leaves the call of a method, by its number in ``ActorSchema``.
     ///
-    /// - Throws: ``LockstepError/Code/outboxFull`` or ``LockstepError/Code/encodingFailed``; then nothing was left.
-    public func leave(
-        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
-    ) throws -> EffectID {
+    /// If the call cannot be left, the running update fails when its method returns.
+    public func leave(_ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) -> EffectID {
+        do {
+            return try add(method, arguments)
+        } catch {
+            return fail(error)
+        }
+    }
+
+    /// Lets the running update fail when its method returns, because a call cannot be left.
+    package func fail(_ error: any Error) -> EffectID {
+        switch destination {
+        case .timer(let system, _), .group(let system, _, _): system.noteLeaveFailure(error)
+        }
+    }
+
+    private func add(_ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws -> EffectID {
         switch destination {
         case .timer(let system, let due):
+            try system.checkRoom(for: .timers)
             return try system.leave { id, now, effects in
                 var call = CallArguments()
                 call.begin(CallHeader(.call, method: method, stamp: now.nanoseconds))
                 try call.addAll(arguments)
-                try effects.timers.set(Timers.Timer(due: due, call: call.bytes), at: id.place, present: now)
+                effects.timers.set(Timers.Timer(due: due, call: call.bytes), at: id.place, present: now)
             }
         case .group(let system, let target, let isOfRuntime):
+            if !isOfRuntime { try system.checkRoom(for: .calls) }
             return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: isOfRuntime)
         }
     }
@@ -53,7 +68,7 @@ extension LockstepSystem {
             let call = Outbox.Call(
                 place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type,
                 isOfRuntime: isOfRuntime, call: call)
-            try effects.outbox.add(call, to: target.group)
+            effects.outbox.add(call, to: target.group)
         }
     }
 

@@ -8,7 +8,7 @@ extension ReplicatedActor {
     /// Leaves a call of this actor for later, as an update in the group's order.
     ///
     /// ```swift
-    /// let timer = try after(.seconds(5)).expire(lock: id)
+    /// let timer = after(.seconds(5)).expire(lock: id)
     /// ```
     ///
     /// The timer is due `delay` after this update's ``UpdateContext/now``, and runs once, soon after that. Only an
@@ -31,7 +31,7 @@ extension ReplicatedActor {
     /// Leaves a call of another group. It runs there once, after the calls that this group left for it before.
     ///
     /// ```swift
-    /// try call(Ledger.self, "ledger").post(amount)
+    /// call(Ledger.self, "ledger").post(amount)
     /// ```
     ///
     /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
@@ -49,16 +49,31 @@ extension ReplicatedActor {
     /// throws.
     ///
     /// The effect may run more than once; use its ID to detect repeats. Only an update may schedule an effect.
+    @discardableResult
+    public func perform(_ effect: Effect) -> EffectID {
+        do {
+            try actorSystem.checkRoom(for: .effects)
+            return try actorSystem.leave { id, _, effects in
+                var bytes = CallArguments()
+                try bytes.addAll { try $0.add(effect) }
+                effects.outbox.add(effect: bytes.bytes, at: id.place)
+            }
+        } catch {
+            return actorSystem.noteLeaveFailure(error)
+        }
+    }
+
+    /// Requests one timer, call or effect, for a method that handles a full outbox itself.
+    ///
+    /// ```swift
+    /// do { try checkingLimits { perform(.mail(to: user)) } } catch { unsentCount += 1 }
+    /// ```
+    ///
+    /// A request inside this closure does not cause the method to be refused before it runs.
     ///
     /// - Throws: ``LockstepError/Code/outboxFull`` or ``LockstepError/Code/encodingFailed``; then nothing was left.
     @discardableResult
-    public func perform(_ effect: Effect) throws -> EffectID {
-        try actorSystem.leave { id, _, effects in
-            var bytes = CallArguments()
-            try bytes.addAll { try $0.add(effect) }
-            try effects.outbox.add(effect: bytes.bytes, at: id.place)
-        }
-    }
+    public func checkingLimits(_ request: () -> EffectID) throws -> EffectID { try actorSystem.checkingLimits(request) }
 
     /// Does nothing: the failure is logged.
     public func effectFailed(_ failure: EffectFailure) {}

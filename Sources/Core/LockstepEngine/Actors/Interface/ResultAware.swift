@@ -6,8 +6,8 @@
 ///     private var open: [EffectID: Int] = [:]
 ///     private var receipts: [Int: String] = [:]
 ///
-///     distributed func place(_ order: Int, price: Int) throws {
-///         open[try call(Payments.self, "payments").charge(price)] = order
+///     distributed func place(_ order: Int, price: Int) {
+///         open[call(Payments.self, "payments").charge(price)] = order
 ///     }
 ///
 ///     func effectSucceeded(_ result: EffectResult) {

@@ -40,6 +40,7 @@ extension ActorReplica {
                 // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
                 if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
                     note(call.outcome, of: call.place, on: actor)
+                    system.logLeaveFailure()
                 }
                 return
             }

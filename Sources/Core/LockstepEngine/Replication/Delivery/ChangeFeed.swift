@@ -118,7 +118,8 @@ package final class ChangeFeed: Sendable {
     }
 
     /// Adds a change of `size` bytes that concerns `clients`, or all clients if that is nil.
-    package func append(_ change: any Sendable, size: Int, at cursor: ChangeCursor, for clients: Set<SessionKey>? = nil) {
+    package func append(_ change: any Sendable, size: Int, at cursor: ChangeCursor, for clients: Set<SessionKey>? = nil)
+    {
         let (waiting, position) = state.withLock { state -> ([PendingReply], Position) in
             if !state.hasBegun { begin(&state) }
             let position = Position.count(state.shownEver)
@@ -211,7 +212,9 @@ package final class ChangeFeed: Sendable {
     /// Returns a reader's next finding, and moves `position` past it. A client gets only the changes that concern it.
     ///
     /// - Parameter known: The reader has everything up to this cursor, though this replica may not have executed it yet.
-    package func next(_ position: inout Position, after known: ChangeCursor = .end(of: 0), for client: SessionKey? = nil) throws
+    package func next(
+        _ position: inout Position, after known: ChangeCursor = .end(of: 0), for client: SessionKey? = nil
+    ) throws
         -> Finding
     {
         try state.withLock { state in

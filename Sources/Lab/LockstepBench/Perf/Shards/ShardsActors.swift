@@ -37,7 +37,7 @@ distributed actor Forwarder: ResultAware {
         self.actorSystem = actorSystem
     }
 
-    distributed func forward(_ number: Int) throws { try call(CallCounter.self, target).add(number, 1, 2) }
+    distributed func forward(_ number: Int) { call(CallCounter.self, target).add(number, 1, 2) }
 
     func effectSucceeded(_ result: EffectResult) { returned += 1 }
 

@@ -16,8 +16,8 @@ private let seen = Mutex<[String]>([])
 distributed actor Forgetful {
     enum Effect: Codable, Sendable { case remember }
 
-    distributed func note() throws -> String {
-        _ = try perform(.remember)
+    distributed func note() -> String {
+        perform(.remember)
         return Caller.name
     }
 }

@@ -35,8 +35,8 @@ distributed actor MemberLocks: ViewAware {
         let incarnations = Set(view.gone.map(\.incarnation))
         for lock in holders.keys.sorted() where incarnations.contains(holders[lock, default: 0]) {
             holders[lock] = nil
-            _ = try? perform(.freed(lock))
-            _ = try? after(.zero).expire()
+            perform(.freed(lock))
+            after(.zero).expire()
         }
     }
 

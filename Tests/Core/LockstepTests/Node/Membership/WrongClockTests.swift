@@ -64,7 +64,7 @@ private distributed actor Alarm {
 
     distributed func time() -> Timestamp { context.now }
 
-    distributed func set(milliseconds: Int) throws { try after(.milliseconds(milliseconds)).ring() }
+    distributed func set(milliseconds: Int) { after(.milliseconds(milliseconds)).ring() }
 
     distributed func ring() { rings += 1 }
 

@@ -8,9 +8,9 @@ distributed actor Locks {
     private var expired: [String] = []
     private var times: [Duration] = []
 
-    distributed func take(_ lock: String, for holder: String, milliseconds: Int) throws {
+    distributed func take(_ lock: String, for holder: String, milliseconds: Int) {
         let now = context.now
-        timers[lock] = try after(.milliseconds(milliseconds)).expire(lock, since: now)
+        timers[lock] = after(.milliseconds(milliseconds)).expire(lock, since: now)
         holders[lock] = holder
     }
 
@@ -27,19 +27,19 @@ distributed actor Locks {
     }
 
     /// Leaves many timers at once, the last one first.
-    distributed func takeMany(_ count: Int, milliseconds: Int) throws {
+    distributed func takeMany(_ count: Int, milliseconds: Int) {
         let now = context.now
         for number in (0..<count).reversed() {
-            try after(.milliseconds(milliseconds) + .microseconds(number)).expire("\(number)", since: now)
+            after(.milliseconds(milliseconds) + .microseconds(number)).expire("\(number)", since: now)
         }
     }
 
-    distributed func chain(_ left: Int) throws {
+    distributed func chain(_ left: Int) {
         expired.append("\(left)")
-        if left > 0 { try after(.zero).chain(left - 1) }
+        if left > 0 { after(.zero).chain(left - 1) }
     }
 
-    distributed func throwLater() throws { try after(.zero).throwNow() }
+    distributed func throwLater() { after(.zero).throwNow() }
 
     distributed func throwNow() throws {
         expired.append("thrown")
@@ -63,22 +63,22 @@ distributed actor Till {
     private var books: GroupID = "books"
     private var failures: [String] = []
 
-    distributed func sell(_ amount: Int) throws { try call(Books.self, books).post(amount) }
+    distributed func sell(_ amount: Int) { call(Books.self, books).post(amount) }
 
-    distributed func sellMany(_ count: Int) throws {
-        for number in 0..<count { try call(Books.self, books).post(number) }
+    distributed func sellMany(_ count: Int) {
+        for number in 0..<count { call(Books.self, books).post(number) }
     }
 
-    distributed func sell(list amounts: [Int]) throws { try call(Books.self, books).post(list: amounts) }
+    distributed func sell(list amounts: [Int]) { call(Books.self, books).post(list: amounts) }
 
-    distributed func sendReceipt(_ number: Int) throws -> EffectID { try perform(.receipt(number: number)) }
+    distributed func sendReceipt(_ number: Int) -> EffectID { perform(.receipt(number: number)) }
 
     distributed func use(_ name: String) { books = GroupID(name) }
 
     /// How many of so many receipts there is room for.
     distributed func send(receipts count: Int) -> Int {
         for number in 0..<count {
-            guard (try? perform(.receipt(number: number))) != nil else { return number }
+            guard (try? checkingLimits({ perform(.receipt(number: number)) })) != nil else { return number }
         }
         return count
     }

@@ -15,13 +15,13 @@ struct EffectStateTests {
         return try body()
     }
 
-    private func effects(timers: Int, outbox: Int) throws -> Effects {
+    private func effects(timers: Int, outbox: Int) -> Effects {
         var effects = Effects()
         for number in 0..<timers {
             // Later ones are due earlier.
             let timer = Timers.Timer(due: Timestamp(nanoseconds: Int64(timers - number)), call: [UInt8(number % 256)])
-            try atStart {
-                try effects.timers.set(timer, at: place(number), present: Timestamp(nanoseconds: start))
+            atStart {
+                effects.timers.set(timer, at: place(number), present: Timestamp(nanoseconds: start))
             }
         }
         for number in 0..<outbox {
@@ -30,9 +30,9 @@ struct EffectStateTests {
                 place: place, incarnation: 0, time: 0, type: "A", isOfRuntime: false,
                 call: EncodedCall(method: 7, arguments: [1]))
             if number % 3 == 0 {
-                try effects.outbox.add(effect: [1], at: place)
+                effects.outbox.add(effect: [1], at: place)
             } else {
-                try effects.outbox.add(call, to: GroupID("\(number % 3)"))
+                effects.outbox.add(call, to: GroupID("\(number % 3)"))
             }
         }
         _ = effects.forwarded.note(origin, upTo: place(4), [failure])
@@ -72,7 +72,7 @@ struct EffectStateTests {
 
     @Test("Timers and the outbox are unchanged by a snapshot and restore")
     func isEqualAfterARestore() throws {
-        var before = try effects(timers: 100, outbox: 50)
+        var before = effects(timers: 100, outbox: 50)
         var after = try restored(before)
         #expect(hash(before) == hash(after))
         let due = [proposed(&before, at: 1000), proposed(&after, at: 1000)]
@@ -85,7 +85,7 @@ struct EffectStateTests {
 
     @Test("A change to the timers or the outbox changes the hash")
     func hashesAlikeOnlyIfItIsEqual() throws {
-        var effects = try effects(timers: 2, outbox: 2)
+        var effects = effects(timers: 2, outbox: 2)
         var hashes = [hash(Effects()), hash(effects)]
         let taken = effects.timers.take(place(0))
         let timer = try #require(taken)
@@ -94,13 +94,13 @@ struct EffectStateTests {
         #expect(isRemoved)
         hashes.append(hash(effects))
         #expect(Set(hashes).count == 4)
-        try effects.timers.set(timer, at: place(0), present: Timestamp(nanoseconds: start))
+        effects.timers.set(timer, at: place(0), present: Timestamp(nanoseconds: start))
         #expect(!hashes.contains(hash(effects)))
     }
 
     @Test("Due timers are proposed in time order, once until a takeover")
     func proposesTimersInTheOrderOfTimeAndOnce() throws {
-        var effects = try effects(timers: 30, outbox: 0)
+        var effects = effects(timers: 30, outbox: 0)
         let due = [proposed(&effects, at: 10), proposed(&effects, at: 10)]
         #expect(due == [(20..<30).reversed().map(place), []])
         let next = effects.timers.nextDue()
@@ -113,7 +113,7 @@ struct EffectStateTests {
 
     @Test("Cancelled timers are never proposed")
     func forgetsTimersThatAreTakenBack() throws {
-        var effects = try effects(timers: 10_000, outbox: 0)
+        var effects = effects(timers: 10_000, outbox: 0)
         for number in 1..<10_000 { _ = effects.timers.take(place(number)) }
         #expect(effects.timers.count == 1)
         let left = proposed(&effects, at: .max)
@@ -122,7 +122,7 @@ struct EffectStateTests {
 
     @Test("The outbox starts one batch at a time for each target group")
     func beginsOneBatchOfAGroupAtATime() throws {
-        var effects = try effects(timers: 0, outbox: 50)
+        var effects = effects(timers: 0, outbox: 50)
         let begun = Set(effects.outbox.takeReady { _ in false }.map(\.key))
         #expect(begun.count == 18)
         let done = DoneEffect(place: place(4), target: "1")

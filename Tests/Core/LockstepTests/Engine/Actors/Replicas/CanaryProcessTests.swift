@@ -19,7 +19,7 @@ private distributed actor Fragile {
         return values[index]
     }
 
-    distributed func readLater(at index: Int) throws { try after(.milliseconds(1)).value(at: index) }
+    distributed func readLater(at index: Int) { after(.milliseconds(1)).value(at: index) }
 }
 
 extension ProcessTests {

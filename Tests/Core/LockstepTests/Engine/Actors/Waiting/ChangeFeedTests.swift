@@ -133,7 +133,9 @@ struct ChangeFeedTests {
 
     @Test("A cursor survives its text form, and other text is refused")
     func cursorAsText() {
-        for cursor in [ChangeCursor(version: 8, index: 3), .end(of: .max)] { #expect(ChangeCursor("\(cursor)") == cursor) }
+        for cursor in [ChangeCursor(version: 8, index: 3), .end(of: .max)] {
+            #expect(ChangeCursor("\(cursor)") == cursor)
+        }
         for text in ["", "8", "8/", "/3", "8/-1", "8/3/1", "x/end"] { #expect(ChangeCursor(text) == nil) }
     }
 

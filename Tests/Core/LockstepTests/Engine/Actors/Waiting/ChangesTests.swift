@@ -71,7 +71,8 @@ struct ChangesTests {
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
             for level in 1...5 { _ = try await beacon.light(level) }
-            let expected: [News] = [.lagged(cursor: .end(of: 2))] + (3...5).map { .change(.lit($0), cursor: .first(of: UInt64($0))) }
+            let expected: [News] =
+                [.lagged(cursor: .end(of: 2))] + (3...5).map { .change(.lit($0), cursor: .first(of: UInt64($0))) }
             #expect(try await changes.first(4) == expected)
             #expect(try await beacon.group.changes(after: .end(of: 1)).first(4) == expected)
             #expect(try await beacon.group.changes(after: .end(of: 2)).first(3) == Array(expected.dropFirst()))
@@ -129,7 +130,8 @@ struct ChangesTests {
             let changes = beacon.group.changes
             try await beacon.flash([1, 2, 3])
             _ = try await beacon.light(4)
-            #expect(try await changes.first(2) == [.lagged(cursor: .end(of: 1)), .change(.lit(4), cursor: .first(of: 2))])
+            #expect(
+                try await changes.first(2) == [.lagged(cursor: .end(of: 1)), .change(.lit(4), cursor: .first(of: 2))])
         }
     }
 

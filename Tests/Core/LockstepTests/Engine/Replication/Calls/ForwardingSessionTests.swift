@@ -188,8 +188,8 @@ distributed actor Saga: ResultAware {
     private var positions: [Int] = []
     private var undone: [Int] = []
 
-    distributed func pass(_ number: Int) throws {
-        numbers[try call(NumberList.self, "list").add(number)] = number
+    distributed func pass(_ number: Int) {
+        numbers[call(NumberList.self, "list").add(number)] = number
     }
 
     func effectSucceeded(_ result: EffectResult) {

@@ -48,7 +48,7 @@ distributed actor Pottery {
 distributed actor PotteryPatron {
     private var failures: [String] = []
 
-    distributed func order() throws { try call(Pottery.self, "pottery").makeBroken() }
+    distributed func order() { call(Pottery.self, "pottery").makeBroken() }
 
     func effectFailed(_ failure: EffectFailure) { failures.append(failure.reason) }
 
@@ -61,8 +61,8 @@ distributed actor PotteryPatron {
 distributed actor ClayBuyer: ResultAware {
     private var sizes: [Int?] = []
 
-    distributed func order(_ counts: [Int]) throws {
-        for count in counts { try call(Pottery.self, "pottery").makeClay(count) }
+    distributed func order(_ counts: [Int]) {
+        for count in counts { call(Pottery.self, "pottery").makeClay(count) }
     }
 
     func effectSucceeded(_ result: EffectResult) { sizes.append(try? result.value(as: [UInt8].self).count) }

@@ -13,10 +13,10 @@ distributed actor DiaryFeeder {
 
     private var count = 0
 
-    distributed func feed(_ number: Int) throws {
+    distributed func feed(_ number: Int) {
         count += 1
         publish(number)
-        _ = try call(Diary.self, "diary").add(number)
+        call(Diary.self, "diary").add(number)
     }
 
     distributed func place() -> UpdateReceipt { UpdateReceipt(version: context.version, time: context.now) }

@@ -198,7 +198,7 @@ struct RecoveryTests {
     func replayedTimer() throws {
         var timers = Timers()
         let then = Timestamp(nanoseconds: 0)
-        try timers.set(.init(due: then + .seconds(3600), call: []), at: .init(version: 1, index: 0), present: then)
+        timers.set(.init(due: then + .seconds(3600), call: []), at: .init(version: 1, index: 0), present: then)
         timers.plan(from: then + .seconds(3600))
         let due = timers.nextDue()
         #expect(try #require(due) <= now())
@@ -278,9 +278,9 @@ distributed actor WakeUpCall {
         self.rings = rings
     }
 
-    distributed func set() throws { try after(.milliseconds(1)).ring() }
+    distributed func set() { after(.milliseconds(1)).ring() }
 
-    distributed func tellDiary() throws { try call(Diary.self, "diary").add(rings) }
+    distributed func tellDiary() { call(Diary.self, "diary").add(rings) }
 
     distributed func ring() { rings += 1 }
 

@@ -30,7 +30,7 @@ private enum Picky {
 
         distributed func add(_ number: Natural) { sum += number.value }
 
-        distributed func addLater(_ value: Int) throws { try after(.zero).add(Natural(value)) }
+        distributed func addLater(_ value: Int) { after(.zero).add(Natural(value)) }
 
         @Query distributed func total() -> Int { sum }
     }

@@ -1,0 +1,105 @@
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+@testable import LockstepEngine
+
+/// An actor that counts the requests that it has made for effects.
+@Replicated
+distributed actor Mailroom {
+    struct Closed: Error, Codable {}
+
+    struct Effect: Codable, Sendable {
+        var isTorn = false
+
+        func encode(to encoder: any Encoder) throws {
+            if isTorn { throw Closed() }
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(isTorn, forKey: .isTorn)
+        }
+    }
+
+    private var requests = 0
+
+    distributed func send(_ count: Int) throws(Closed) {
+        guard count > 0 else { throw Closed() }
+        for _ in 0..<count { post(Effect()) }
+    }
+
+    distributed func sendLater(_ count: Int, inSeconds seconds: Int) -> EffectID {
+        after(.seconds(seconds)).send(count)
+    }
+
+    distributed func withdraw(_ timer: EffectID) -> Bool { cancel(timer) }
+
+    distributed func sendTorn() { post(Effect(isTorn: true)) }
+
+    distributed func fileTorn() -> EffectID { after(.zero).file(Effect(isTorn: true)) }
+
+    distributed func file(_ effect: Effect) {}
+
+    distributed func sendThroughExtension(_ count: Int) { postMany(count) }
+
+    distributed var requestCount: Int { requests }
+
+    private func post(_ effect: Effect) {
+        requests += 1
+        perform(effect)
+    }
+}
+
+extension Mailroom {
+    fileprivate func postMany(_ count: Int) { for _ in 0..<count { post(Effect()) } }
+}
+
+@Suite("The limits of timers, calls and effects", .timeLimit(.minutes(2)))
+struct EffectLimitTests {
+    /// The effects of one update. A node that is at one update for too long leaves.
+    private static let part = Outbox.effectsMax / 8
+
+    private func withMailroom(_ body: @escaping @Sendable (Mailroom.Handle) async throws -> Void) async throws {
+        try await withCluster(of: 1) { nodes in
+            let stall: @Sendable (Mailroom.Effect, EffectID) async throws -> Void = { _, _ in
+                try await Task.sleep(for: .seconds(3600))
+            }
+            try await body(nodes[0].host("mail", performing: stall) { Mailroom(actorSystem: $0) })
+        }
+    }
+
+    @Test("A full outbox refuses an update before it changes the state, and refuses no timer or other update")
+    func refusesBeforeTheUpdate() async throws {
+        try await withMailroom { mail in
+            try await mail.send(1)
+            for _ in 0..<8 { try await mail.send(Self.part) }
+            let error = await #expect(throws: LockstepError.self) { try await mail.send(1) }
+            #expect(error?.code == .outboxFull)
+            #expect(try await mail.requestCount == Outbox.effectsMax + 1)
+
+            #expect(try await mail.withdraw(mail.sendLater(1, inSeconds: 3600)))
+            _ = try await mail.sendLater(2, inSeconds: 0)
+            while try await mail.group.status().timers > 0 { try await Task.sleep(for: .milliseconds(1)) }
+            #expect(try await mail.group.status().outbox == Outbox.effectsMax + 3)
+        }
+    }
+
+    @Test("Requests that the macro cannot see fail their call at twice the limit")
+    func staysBounded() async throws {
+        try await withMailroom { mail in
+            for _ in 0..<16 { try await mail.sendThroughExtension(Self.part) }
+            let error = await #expect(throws: LockstepError.self) { try await mail.sendThroughExtension(1) }
+            #expect(error?.code == .outboxFull)
+            #expect(try await mail.group.status().outbox == 2 * Outbox.effectsMax)
+        }
+    }
+
+    @Test("A value that cannot be encoded fails its own call and no later call")
+    func reportsEncoding() async throws {
+        try await withMailroom { mail in
+            let ofEffect = await #expect(throws: LockstepError.self) { try await mail.sendTorn() }
+            let ofTimer = await #expect(throws: LockstepError.self) { try await mail.fileTorn() }
+            for error in [ofEffect, ofTimer] { #expect(error?.code == .encodingFailed && error?.mayHaveRun == true) }
+            try await mail.send(1)
+            #expect(try await mail.group.status().outbox == 1)
+        }
+    }
+}
