@@ -27,8 +27,8 @@ public struct DoubleBarrier: Sendable {
     /// - Parameter timeout: How long to wait for the others to come; nil for ever.
     /// - Throws: As ``Barrier/wait(timeout:)``; `LockstepError.Code.full` if all parties are inside already; or
     ///   the closure's error.
-    public func run<Value: Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
+    public nonisolated(nonsending) func run<Value>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
         let coordinator = coordination.coordinator
         let key = key

@@ -27,8 +27,8 @@ public struct Election: Sendable {
     ///   - body: Receives the term, which fences off former leaders.
     /// - Throws: Any other error of the closure; `CancellationError`; or `LockstepError` when the node is out of the cluster for good,
     ///   or the client's session has ended.
-    public func lead<Value: Sendable>(
-        as candidate: String? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
+    public nonisolated(nonsending) func lead<Value>(
+        as candidate: String? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         let group = coordinator.group
         var lastCode: LockstepError.Code?
@@ -56,9 +56,9 @@ public struct Election: Sendable {
     ///   - candidate: The name under which other processes see this leader.
     ///   - timeout: How long to wait; nil for ever.
     ///   - body: Receives the term, which fences off former leaders.
-    public func whileLeader<Value: Sendable>(
+    public nonisolated(nonsending) func whileLeader<Value>(
         as candidate: String, timeout: Duration? = nil,
-        _ body: @escaping @Sendable (FencingToken) async throws -> Value
+        _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: 1, label: candidate, isExclusive: true, within: timeout, body)
     }

@@ -18,8 +18,8 @@ public struct Lock: Sendable {
 
     /// Waits for the lock and runs a closure under it.
     ///
-    /// The closure runs as a task of its own, which begins at once. It is cancelled with the caller, and when the lock may
-    /// have passed to another holder; it should end soon then.
+    /// The closure runs in the caller's isolation, so it may change local variables and the properties of the calling actor. It
+    /// is cancelled with the caller, and when the lock may have passed to another holder; it should end soon then.
     ///
     /// - Parameters:
     ///   - timeout: How long to wait for the turn: zero takes the lock only if it is free, and nil waits for ever. With zero,
@@ -28,8 +28,8 @@ public struct Lock: Sendable {
     /// - Throws: `LockstepError.Code.timedOut`, `LockstepError.Code.reentrant`, or
     ///   `LockstepError.Code.lost` if the closure was cancelled because the lock was lost; another `LockstepError`;
     ///   `CancellationError`; or the closure's error.
-    public func withLock<Value: Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
+    public nonisolated(nonsending) func withLock<Value>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: 1, isExclusive: true, within: timeout, body)
     }

@@ -13,8 +13,8 @@ public struct ReadWriteLock: Sendable {
     }
 
     /// Waits until no writer holds the lock, and runs `body` as a reader. See ``Lock/withLock(timeout:_:)``.
-    public func withReadLock<Value: Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
+    public nonisolated(nonsending) func withReadLock<Value>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: 1, isExclusive: true, within: timeout, body)
     }
@@ -22,8 +22,8 @@ public struct ReadWriteLock: Sendable {
     /// Waits until the lock is free, and runs `body` as its writer. See ``Lock/withLock(timeout:_:)``.
     ///
     /// A task cannot upgrade a read lock to a write lock: it must release the read lock first.
-    public func withWriteLock<Value: Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
+    public nonisolated(nonsending) func withWriteLock<Value>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: Self.readersMax, isExclusive: true, within: timeout, body)
     }

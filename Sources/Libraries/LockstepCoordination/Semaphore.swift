@@ -20,8 +20,8 @@ public struct Semaphore: Sendable {
     /// Waits for permits and runs a closure that needs them. See ``Lock/withLock(timeout:_:)``.
     ///
     /// - Throws: Also `LockstepError.Code.differs` if the semaphore is in use with another number of permits.
-    public func withPermits<Value: Sendable>(
-        _ count: Int = 1, timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
+    public nonisolated(nonsending) func withPermits<Value>(
+        _ count: Int = 1, timeout: Duration? = nil, _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
         try check(count)
         return try await gate.during(weight: count, isExclusive: false, within: timeout) { _ in try await body() }

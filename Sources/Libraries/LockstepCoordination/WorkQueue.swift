@@ -135,16 +135,16 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// - Parameter timeout: How long to wait for an item; nil for ever.
     /// - Throws: `LockstepError.Code.timedOut`; `LockstepError.Code.lost` if others may have been given the
     ///   item meanwhile, or will be; another `LockstepError`; or the closure's error.
-    public func withNext<Value: Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable (Item) async throws -> Value
+    public nonisolated(nonsending) func withNext<Value>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) (Item) async throws -> Value
     ) async throws -> Value {
         try await doNext(within: timeout) { item, _ in (try await body(item), nil) }
     }
 
     /// Waits for the next item and processes it. If ``perform(_:returning:timeout:)`` added the item, that call returns
     /// the closure's result, of up to 32 KiB.
-    public func withNext<Value: Codable & Sendable>(
-        timeout: Duration? = nil, _ body: @escaping @Sendable (Item) async throws -> Value
+    public nonisolated(nonsending) func withNext<Value: Codable>(
+        timeout: Duration? = nil, _ body: nonisolated(nonsending) (Item) async throws -> Value
     ) async throws -> Value {
         try await doNext(within: timeout) { [key] item, isAwaited in
             let value = try await body(item)
@@ -163,9 +163,9 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         }
     }
 
-    private func doNext<Value: Sendable>(
+    private nonisolated(nonsending) func doNext<Value>(
         within timeout: Duration?,
-        _ body: @escaping @Sendable (Item, _ isAwaited: Bool) async throws -> (value: Value, result: [UInt8]?)
+        _ body: nonisolated(nonsending) (Item, _ isAwaited: Bool) async throws -> (value: Value, result: [UInt8]?)
     ) async throws -> Value {
         let coordinator = coordinator
         let key = key

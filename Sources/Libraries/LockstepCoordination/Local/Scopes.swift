@@ -38,17 +38,11 @@ final class Scopes: Sendable {
     ///
     /// - Throws: The error of `body`, or `LockstepError.Code.lost` if the hold may have passed to another
     ///   process. In that case `body` was cancelled, unless it had ended.
-    func run<Value: Sendable>(
-        _ grant: Grant, of key: String, _ body: @escaping @Sendable () async throws -> Value
+    func run<Value>(
+        _ grant: Grant, of key: String, isolation: isolated (any Actor)? = #isolation,
+        _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
-        // The task begins on this thread at once, and can be cancelled without its caller.
-        let task = Task.immediate { try await body() }
-        begin(grant, task.cancel)
-        let outcome = await withTaskCancellationHandler {
-            await task.result
-        } onCancel: {
-            task.cancel()
-        }
+        let outcome = await LentClosure.run(body, in: isolation) { begin(grant, $0) }
         guard end(grant.ticket) else { throw LockstepError.lost(key) }
         return try outcome.get()
     }

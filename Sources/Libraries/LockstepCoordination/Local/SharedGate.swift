@@ -37,9 +37,10 @@ struct SharedGate: Sendable {
     /// Waits for a turn, and runs a closure during it.
     ///
     /// - Parameter isExclusive: True if a task that has a turn must not ask for another.
-    func during<Value: Sendable>(
+    func during<Value>(
         weight: Int, label: String? = nil, isExclusive: Bool, within timeout: Duration?,
-        _ body: @escaping @Sendable (FencingToken) async throws -> Value
+        isolation: isolated (any Actor)? = #isolation,
+        _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         let identity = identity
         if isExclusive, Self.held.contains(identity) { throw LockstepError.reentrant(key) }
@@ -47,7 +48,9 @@ struct SharedGate: Sendable {
         let outcome: Result<Value, any Error>
         do {
             let value = try await Self.$held.withValue(Self.held + [identity]) {
-                try await coordination.scopes.run(hold.grant, of: key) { try await body(hold.token) }
+                try await coordination.scopes.run(hold.grant, of: key, isolation: isolation) {
+                    try await body(hold.token)
+                }
             }
             outcome = .success(value)
         } catch {

@@ -6,8 +6,8 @@ import LockstepCollections
 ///
 /// A withdrawal or a release of an unknown ticket does nothing. It may be sent twice, or after the grace of its owner has ended.
 ///
-/// The rules that came with level 2 depend on `context.level`, so that a log of level 1 replays to the same state.
-@Replicated(level: 2)
+/// The rules that came with levels 2 and 3 depend on `context.level`, so that a log of an earlier level replays to the same state.
+@Replicated(level: 3)
 distributed actor Coordinator: ViewAware, ClientAware {
     enum Change: Codable, Sendable, Equatable {
         /// These requests are granted, with a fencing token.
@@ -34,11 +34,17 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var latches = ReplicatedMap<String, Latch>()
     private var queues = ReplicatedMap<String, ItemQueue>()
     private var endings = Endings()
-    /// The number of timers of paused items.
+    /// The key of the queue of each paused item, in the order in which the items are due.
+    private var dueItems = ReplicatedSortedMap<DueItem, String>()
+    /// The one timer for all ``dueItems``; nil if there is no such item.
+    private var dueTimer: EffectID?
+    /// The number of items that were paused at level 2, each with a timer of its own.
     private var pauseCount = 0
 
     /// The limit of ``pauseCount``. The rest of a group's 1,048,576 timers stays free for the graces of silent members.
     private static let pausesMax = 1_000_000
+    /// The most due items that one update requeues, because all other updates wait meanwhile.
+    private static let resumedMax = 64
 
     // MARK: - Gates
 
@@ -276,7 +282,11 @@ distributed actor Coordinator: ViewAware, ClientAware {
         var item = ItemQueue.Item(number: nextNumber(), bytes: bytes, retries: retries)
         item.caller = ticket.map { Party(ticket: $0, owner: context.owner) }
         if delay > .zero {
-            try scheduleResume(of: item.number, in: key, after: delay)
+            if context.level >= 3 {
+                item.due = addDueItem(item.number, of: key, after: delay).time
+            } else {
+                try scheduleResume(of: item.number, in: key, after: delay)
+            }
             queues[key, default: ItemQueue()].pause(item)
         } else {
             queues[key, default: ItemQueue()].offer(item)
@@ -285,6 +295,37 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return item.number
     }
 
+    private func addDueItem(_ number: UInt64, of key: String, after delay: Duration) -> DueItem {
+        let due = DueItem(time: (context.now + delay).nanoseconds, number: number)
+        dueItems[due] = key
+        if dueItems.first?.key == due { resetDueTimer() }
+        return due
+    }
+
+    private func removeDueItem(_ due: DueItem) {
+        let wasFirst = dueItems.first?.key == due
+        dueItems[due] = nil
+        if wasFirst { resetDueTimer() }
+    }
+
+    /// Sets ``dueTimer`` for the first of ``dueItems``.
+    private func resetDueTimer() {
+        if let timer = dueTimer.take() { cancel(timer) }
+        guard let first = dueItems.first?.key else { return }
+        dueTimer = try? after(Timestamp(nanoseconds: first.time) - context.now).resumeDueItems()
+    }
+
+    /// Requeues the first paused items that are due.
+    distributed func resumeDueItems() {
+        for _ in 0..<Self.resumedMax {
+            guard let (due, key) = dueItems.first, due.time <= context.now.nanoseconds else { break }
+            dueItems[due] = nil
+            requeue(due.number, of: key)
+        }
+        resetDueTimer()
+    }
+
+    /// Gives a paused item a timer of its own, as the levels 1 and 2 do.
     private func scheduleResume(of item: UInt64, in key: String, after delay: Duration) throws {
         guard pauseCount < Self.pausesMax else {
             throw LockstepError(
@@ -350,6 +391,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Notes that a consumer has failed.
     distributed func fail(_ key: String, ticket: Ticket, because reason: String) {
         switch queues[key]?.fail(ticket, because: reason) {
+        case .paused(let item, let pause) where context.level >= 3:
+            let due = addDueItem(item, of: key, after: pause)
+            queues[key]?.setDue(due)
         case .paused(let item, let pause):
             // If there is no room for another timer, the item is retried at once.
             if (try? scheduleResume(of: item, in: key, after: pause)) == nil { requeue(item, of: key) }
@@ -386,7 +430,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Lets a dead item be tried again. Returns false if there is no such item.
     distributed func retry(_ item: UInt64, of key: String) -> Bool {
-        guard queues[key]?.dead.contains(where: { $0.number == item }) == true else { return false }
+        guard queues[key]?.isDead(item) == true else { return false }
         revive(item, of: key)
         return true
     }
@@ -400,6 +444,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func discard(_ item: UInt64, of key: String) -> Bool {
         defer { forgetQueueIfUnused(key) }
         if context.level >= 2 { tellOutcome(to: queues[key]?.endWait(forRemoved: item), of: key) }
+        if let time = queues[key]?.paused[item]?.due { removeDueItem(DueItem(time: time, number: item)) }
         return queues[key]?.discard(item) ?? false
     }
 

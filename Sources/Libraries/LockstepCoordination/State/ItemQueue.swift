@@ -1,18 +1,22 @@
 import DequeModule
+import Lockstep
 import LockstepCollections
 
 /// Items that are handed out one by one, each to the consumer that has waited longest, until they are done or dead.
 struct ItemQueue: Codable, Sendable, Equatable {
+    @Wire
     struct Item: Codable, Sendable, Equatable {
         /// Grows from one item to the next.
         let number: UInt64
         let bytes: [UInt8]
-        var retries = RetryPolicy()
+        var retries: RetryPolicy = RetryPolicy()
         /// The party that waits for the result, nil without one.
         var caller: Party?
-        var attempts = 0
+        var attempts: Int = 0
         /// The last failure, in words.
         var failure: String?
+        /// The ``DueItem/time`` of a paused item; nil if the item has a timer of its own, as before level 3.
+        var due: Int64?
     }
 
     struct Handed: Codable, Sendable, Equatable {
@@ -43,9 +47,14 @@ struct ItemQueue: Codable, Sendable, Equatable {
     private(set) var items = ReplicatedArray<Item>()
     private(set) var paused = ReplicatedSortedMap<UInt64, Item>()
     private(set) var handed = ReplicatedArray<Handed>()
+    /// The items that have failed too often, in the order of their numbers.
     private(set) var dead = ReplicatedArray<Item>()
     private(set) var outcomes = ReplicatedArray<Outcome>()
     private var waiting: Deque<Party> = []
+    /// The callers of the waiting, paused and handed items, by the items' numbers. This index saves a visit of all items, and is not encoded.
+    private var callers: [UInt64: Party] = [:]
+
+    private enum CodingKeys: CodingKey { case items, paused, handed, dead, outcomes, waiting }
 
     /// True if no item is left but dead ones, and no party waits.
     var isIdle: Bool {
@@ -58,21 +67,32 @@ struct ItemQueue: Codable, Sendable, Equatable {
             Array(sorted.lazy.drop { $0.number <= number }.prefix(max))
         }
         return switch state {
-        case .waiting: first(of: items[place(of: number)...])
+        case .waiting: first(of: items[items.place(of: number)...])
         case .paused: first(of: paused[number...].lazy.map(\.value))
         case .handedOut: first(of: handed.map(\.item).sorted { $0.number < $1.number })
-        case .dead: first(of: dead.sorted { $0.number < $1.number })
+        case .dead: first(of: dead[dead.place(of: number)...])
         }
     }
 
-    mutating func offer(_ item: Item) { items.append(item) }
+    mutating func offer(_ item: Item) {
+        items.append(item)
+        callers[item.number] = item.caller
+    }
 
     /// Keeps an item until ``resume(_:)``.
-    mutating func pause(_ item: Item) { paused[item.number] = item }
+    mutating func pause(_ item: Item) {
+        paused[item.number] = item
+        callers[item.number] = item.caller
+    }
+
+    /// Notes the time at which a paused item is due.
+    mutating func setDue(_ due: DueItem) { paused[due.number]?.due = due.time }
 
     /// Requeues a paused item that is due, ahead of items added later.
     mutating func resume(_ number: UInt64) {
-        if let item = paused.removeValue(forKey: number) { takeBack([item]) }
+        guard var item = paused.removeValue(forKey: number) else { return }
+        item.due = nil
+        takeBack([item])
     }
 
     mutating func wait(_ party: Party) { waiting.append(party) }
@@ -96,10 +116,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
     func state(of ticket: Ticket, at version: UInt64) -> TicketState? {
         if let item = item(of: ticket) { return .granted(token: item.number) }
         if outcome(of: ticket) != nil { return .granted(token: version) }
-        let isAwaited: (Item) -> Bool = { $0.caller?.ticket == ticket }
-        let waits =
-            waiting.contains { $0.ticket == ticket } || handed.contains { isAwaited($0.item) }
-            || items.contains(where: isAwaited) || paused.values.contains(where: isAwaited)
+        let waits = waiting.contains { $0.ticket == ticket } || callers.values.contains { $0.ticket == ticket }
         return waits ? .waiting : nil
     }
 
@@ -148,36 +165,41 @@ struct ItemQueue: Codable, Sendable, Equatable {
 
     /// Forgets parties that wait for results. Their items stay.
     mutating func forgetCallers(where isGone: (Party) -> Bool) {
-        func isForgotten(_ item: Item) -> Bool { item.caller.map(isGone) == true }
         outcomes.take { isGone($0.caller) }
-        for (index, item) in items.enumerated() where isForgotten(item) { items[index].caller = nil }
-        for (index, one) in handed.enumerated() where isForgotten(one.item) { handed[index].item.caller = nil }
-        for (number, item) in paused where isForgotten(item) { paused[number]?.caller = nil }
+        for number in callers.filter({ isGone($0.value) }).keys {
+            callers[number] = nil
+            if let index = items.index(of: number) {
+                items[index].caller = nil
+            } else if paused[number] != nil {
+                paused[number]?.caller = nil
+            } else if let index = handed.firstIndex(where: { $0.item.number == number }) {
+                handed[index].item.caller = nil
+            }
+        }
     }
+
+    func isDead(_ number: UInt64) -> Bool { dead.index(of: number) != nil }
 
     /// Lets a dead item be tried again, as if it was new.
     mutating func revive(_ number: UInt64) {
-        let found = dead.take { $0.number == number }
-        takeBack(found.map { Item(number: $0.number, bytes: $0.bytes, retries: $0.retries) })
+        guard let item = dead.remove(number) else { return }
+        takeBack([Item(number: number, bytes: item.bytes, retries: item.retries)])
     }
 
     /// Ends the wait for the result of a waiting or paused item that is about to be removed. Returns the party that has waited.
     mutating func endWait(forRemoved number: UInt64) -> Party? {
-        let item = paused[number] ?? items[place(of: number)...].first
-        guard let item, item.number == number, let caller = item.caller else { return nil }
+        let item = paused[number] ?? items.index(of: number).map { items[$0] }
+        guard let caller = item?.caller else { return nil }
         outcomes.append(Outcome(caller: caller, result: nil, failure: nil, wasRemoved: true))
         return caller
     }
 
     /// Removes an item that is not handed out; false if there is none.
     mutating func discard(_ number: UInt64) -> Bool {
-        let count = items.count + paused.count + dead.count
-        if case let place = place(of: number), place < items.count, items[place].number == number {
-            items.remove(at: place)
-        }
-        dead.take { $0.number == number }
-        paused[number] = nil
-        return items.count + paused.count + dead.count < count
+        let removed = items.remove(number) ?? paused.removeValue(forKey: number) ?? dead.remove(number)
+        guard removed != nil else { return false }
+        callers[number] = nil
+        return true
     }
 
     // MARK: -
@@ -186,30 +208,57 @@ struct ItemQueue: Codable, Sendable, Equatable {
         handed.take(where: isWanted).map(\.item)
     }
 
-    /// Returns the index of the first waiting item whose number is not below `number`.
-    private func place(of number: UInt64) -> Int {
-        var range = items.indices
-        while !range.isEmpty {
-            let middle = range.lowerBound + range.count / 2
-            range = items[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
-        }
-        return range.lowerBound
-    }
-
     private mutating func takeBack(_ back: [Item]) {
-        for item in back { items.insert(item, at: place(of: item.number)) }
+        for item in back { items.insert(item, at: items.place(of: item.number)) }
     }
 
     private mutating func bury(_ item: Item) -> Party? {
-        defer { dead.append(item) }
+        defer { dead.insert(item, at: dead.place(of: item.number)) }
         return end(item, failure: item.failure)
     }
 
     private mutating func end(_ item: Item, result: [UInt8]? = nil, failure: String? = nil) -> Party? {
         guard let caller = item.caller else { return nil }
+        callers[item.number] = nil
         outcomes.append(Outcome(caller: caller, result: result, failure: failure))
         return caller
     }
+}
+
+extension ItemQueue {
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        items = try fields.decode(ReplicatedArray<Item>.self, forKey: .items)
+        paused = try fields.decode(ReplicatedSortedMap<UInt64, Item>.self, forKey: .paused)
+        handed = try fields.decode(ReplicatedArray<Handed>.self, forKey: .handed)
+        // Earlier snapshots have the dead items in the order of their deaths.
+        dead = ReplicatedArray(try fields.decode([Item].self, forKey: .dead).sorted { $0.number < $1.number })
+        outcomes = try fields.decode(ReplicatedArray<Outcome>.self, forKey: .outcomes)
+        waiting = try fields.decode(Deque<Party>.self, forKey: .waiting)
+        for item in items { callers[item.number] = item.caller }
+        for (number, item) in paused { callers[number] = item.caller }
+        for one in handed { callers[one.item.number] = one.item.caller }
+    }
+}
+
+// These arrays are in the order of their items' numbers.
+extension ReplicatedArray<ItemQueue.Item> {
+    /// Returns the index of the first item whose number is not below `number`.
+    fileprivate func place(of number: UInt64) -> Int {
+        var range = 0..<count
+        while !range.isEmpty {
+            let middle = range.lowerBound + range.count / 2
+            range = self[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
+        return range.lowerBound
+    }
+
+    fileprivate func index(of number: UInt64) -> Int? {
+        let place = place(of: number)
+        return place < count && self[place].number == number ? place : nil
+    }
+
+    fileprivate mutating func remove(_ number: UInt64) -> Element? { index(of: number).map { remove(at: $0) } }
 }
 
 extension ReplicatedArray {

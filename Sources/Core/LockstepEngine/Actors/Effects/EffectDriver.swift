@@ -12,9 +12,11 @@ package final class EffectDriver {
     private let loggedArguments: LoggedArguments
     /// True while this member runs the group's effects.
     private(set) var runsEffects = false
-    /// The outbox's jobs that this member has begun, each with its number.
+    /// The calls of other groups that this member has begun, each with its number.
     private var begun: [Outbox.Job.Key: (number: Int, task: Task<Void, Never>)] = [:]
     private var begunEver = 0
+    /// The tasks of external effects; nil until the first effect since the last ``stop()``.
+    private var effectTasks: EffectTasks?
     /// The pause before a full ring is tried again, in nanoseconds.
     private let retryPause: Int64 = 1_000_000
     /// True if the log has said in this view that timers wait.
@@ -84,21 +86,34 @@ package final class EffectDriver {
     }
 
     /// Cancels the task of a job whose work has left the outbox.
-    func noteDone(_ job: Outbox.Job.Key) { begun.removeValue(forKey: job)?.task.cancel() }
+    func noteDone(_ job: Outbox.Job.Key) {
+        switch job {
+        case .effect(let place): effectTasks?.remove(place)
+        case .calls: begun.removeValue(forKey: job)?.task.cancel()
+        }
+    }
 
     /// Cancels the running effects. Another member runs them, or this member in a later view.
     func stop() {
         for (_, task) in begun.values.sorted(by: { $0.number < $1.number }) { task.cancel() }
         begun = [:]
+        effectTasks.take()?.stop()
     }
 
     private func begin(_ ready: [Outbox.Job]) {
+        var effects: [(place: EffectID.Place, bytes: [UInt8])] = []
         for job in ready {
-            // An external effect may block its thread, which must not be the poller's.
-            let executor: any TaskExecutor = if case .effect = job { globalConcurrentExecutor } else { tasks }
-            begunEver += 1
-            begun[job.key] = (begunEver, Task(executorPreference: executor) { [worker] in await worker.work(on: job) })
+            switch job {
+            case .effect(let place, let bytes): effects.append((place, bytes))
+            case .calls(let target, let calls):
+                begunEver += 1
+                let task = Task(executorPreference: tasks) { [worker] in await worker.run(calls, to: target) }
+                begun[job.key] = (begunEver, task)
+            }
         }
+        guard !effects.isEmpty else { return }
+        if effectTasks == nil { effectTasks = EffectTasks(worker) }
+        effectTasks?.add(effects)
     }
 
     /// Proposes a due timer or session expiry; returns false if the ring has no room.

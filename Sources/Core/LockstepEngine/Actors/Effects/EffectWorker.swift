@@ -1,6 +1,6 @@
 import Logging
 
-/// Runs a job of an outbox: retries until it succeeds or fails for good, and reports the outcome in the group's order.
+/// Runs the jobs of an outbox, and reports their outcomes in the group's order.
 package struct EffectWorker: Sendable {
     /// The group that owns the outbox.
     package let group: GroupID
@@ -27,34 +27,28 @@ package struct EffectWorker: Sendable {
         self.perform = perform
     }
 
-    func work(on job: Outbox.Job) async {
+    /// Sends calls until they have run or have failed for good.
+    func run(_ calls: [Outbox.Call], to target: GroupID) async {
         do {
-            switch job {
-            case .effect(let place, let bytes): await report(try await perform(bytes, at: place))
-            case .calls(let target, let calls): await report(try await send(calls, to: target))
-            }
+            await report(try await send(calls, to: target))
         } catch {
             // The task was cancelled, because the view has changed. That is no failure of the job, which begins again.
         }
     }
 
-    private func perform(_ effect: [UInt8], at place: EffectID.Place) async throws -> DoneEffect {
-        let id = EffectID(group: group, place: place)
-        for attempts in 1... {
+    /// Makes one attempt at an external effect. Returns its error if the effect needs another attempt.
+    func run(_ attempt: EffectSchedule.Attempt) async -> (any Error)? {
+        do {
             try Task.checkCancellation()
-            do {
-                try await perform(effect, id)
-                break
-            } catch {
-                try Task.checkCancellation()
-                guard attempts != attemptsMax else {
-                    return DoneEffect(
-                        place: place, failure: String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self))
-                }
-                try await pause(after: error, attempts, id, upTo: .seconds(60))
-            }
+            try await perform(attempt.effect, EffectID(group: group, place: attempt.place))
+            await report(DoneEffect(place: attempt.place))
+        } catch {
+            guard !Task.isCancelled else { return nil }
+            guard attempt.number == attemptsMax else { return error }
+            let failure = String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self)
+            await report(DoneEffect(place: attempt.place, failure: failure))
         }
-        return DoneEffect(place: place)
+        return nil
     }
 
     /// Sends the first calls for a target, and returns the report on at least one of them.
@@ -80,27 +74,25 @@ package struct EffectWorker: Sendable {
                 try Task.checkCancellation()
                 attempts += 1
                 // Callers wait for the messages between shards, and a new shard is not hosted at the first attempt.
-                let id = EffectID(group: group, place: calls[0].place)
                 let isOfRuntime = calls[0].isOfRuntime
-                try await pause(
-                    after: error, attempts, id, upTo: isOfRuntime ? .milliseconds(500) : .seconds(60),
-                    isQuiet: isOfRuntime)
+                if !isOfRuntime || attempts.isMultiple(of: 32) { warn(of: error, attempts, at: calls[0].place) }
+                let backoff = Self.backoff(after: attempts)
+                try await sleep(for: isOfRuntime ? min(backoff, .milliseconds(500)) : backoff)
             }
         }
     }
 
-    /// Waits before the next attempt: 10 milliseconds at first, and then twice as long each time.
-    ///
-    /// - Parameter isQuiet: True to log only every 32nd attempt.
-    private func pause(
-        after error: any Error, _ attempts: Int, _ id: EffectID, upTo longest: Duration, isQuiet: Bool = false
-    ) async throws {
-        if !isQuiet || attempts.isMultiple(of: 32) {
-            logger.warning(
-                "an effect could not be done, and will be tried again",
-                metadata: ["effect": "\(id)", "attempts": "\(attempts)", "error": "\(error)"])
-        }
-        try await sleep(for: min(.milliseconds(10 << min(attempts - 1, 16)), longest))
+    /// Returns the pause before the next attempt: 10 milliseconds at first, and then twice as long each time, up to a minute.
+    static func backoff(after attempts: Int) -> Duration {
+        min(.milliseconds(10 << min(attempts - 1, 16)), .seconds(60))
+    }
+
+    /// Logs an attempt that has failed and will be repeated.
+    func warn(of error: any Error, _ attempts: Int, at place: EffectID.Place) {
+        let id = EffectID(group: group, place: place)
+        logger.warning(
+            "an effect could not be done, and will be tried again",
+            metadata: ["effect": "\(id)", "attempts": "\(attempts)", "error": "\(error)"])
     }
 
     private func report(_ done: DoneEffect) async {

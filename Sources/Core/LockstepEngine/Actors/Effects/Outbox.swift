@@ -64,8 +64,6 @@ struct Outbox {
     static let effectsMax = 1 << 14
     /// The limit of calls. A ``Throttle`` keeps their number far below this, unless a target is down.
     static let callsMax = 1 << 18
-    /// The most external effects that run at once.
-    private static let runningMax = 16
     /// The most calls in one message.
     private static let batchMax = 1024
     /// The size of a message after which no further call is added.
@@ -75,7 +73,6 @@ struct Outbox {
     private static let callsName = "lockstep.calls"
 
     private var effects = PendingEffects<Entry>()
-    private var effectOrder: Deque<EffectID.Place> = []
     private var calls: [GroupID: Deque<Call>] = [:]
     private(set) var callCount = 0
     /// The sum of the calls' hashes.
@@ -84,6 +81,8 @@ struct Outbox {
     private(set) var callsDone: UInt64 = 0
     /// The targets whose first calls may be ready to begin.
     private var news: [GroupID] = []
+    /// The effects that ``takeReady(unless:)`` has not returned, the oldest first. Some may be done.
+    private var newEffects: [EffectID.Place] = []
     /// True if a job may have become ready to begin.
     private(set) var hasNews = false
 
@@ -102,7 +101,9 @@ struct Outbox {
 
     mutating func add(effect: [UInt8], at place: EffectID.Place) {
         effects.add(Entry(bytes: effect), at: place)
-        effectOrder.append(place)
+        newEffects.append(place)
+        // Only the member that runs the effects takes the new ones.
+        if newEffects.count > 2 * effects.count + 64 { newEffects = newEffects.filter { effects[$0] != nil } }
         hasNews = true
     }
 
@@ -119,9 +120,6 @@ struct Outbox {
     /// - Returns: The job, and the places of the effect or of the actor's calls that were still pending; nil if nothing was.
     mutating func remove(_ done: DoneEffect) -> (job: Job.Key, places: [EffectID.Place])? {
         if done.target == nil, effects.remove(done.place) != nil {
-            // The effect is near the front, since effects begin in order.
-            if let index = effectOrder.firstIndex(of: done.place) { effectOrder.remove(at: index) }
-            hasNews = true
             return (.effect(done.place), [done.place])
         }
         guard let target = done.target ?? calls.first(where: { $0.value.first?.place == done.place })?.key,
@@ -148,14 +146,14 @@ struct Outbox {
         hasNews = true
         news.append(target)
         // Only the member that runs the effects takes the news.
-        if news.count > 2 * calls.count + 64 { beginAgain() }
+        if news.count > 2 * calls.count + 64 { news = targets }
     }
 
-    /// Returns the jobs that may begin now and have not begun.
+    /// Returns the new effects, and the next calls for each target that has no job.
     mutating func takeReady(unless isBegun: (Job.Key) -> Bool) -> [Job] {
         hasNews = false
-        var jobs: [Job] = effectOrder.prefix(Self.runningMax).compactMap { place in
-            isBegun(.effect(place)) ? nil : effects[place].map { .effect(place, $0.bytes) }
+        var jobs: [Job] = exchange(&newEffects, with: []).compactMap { place in
+            effects[place].map { .effect(place, $0.bytes) }
         }
         var seen: Set<GroupID> = []
         for target in exchange(&news, with: []) where !isBegun(.calls(target)) && seen.insert(target).inserted {
@@ -173,8 +171,11 @@ struct Outbox {
     /// Allows every job to begin again.
     mutating func beginAgain() {
         hasNews = true
-        news = calls.keys.sorted { $0.name < $1.name }
+        news = targets
+        newEffects = effects.values.keys.sorted()
     }
+
+    private var targets: [GroupID] { calls.keys.sorted { $0.name < $1.name } }
 
     // MARK: - As state of the replica
 

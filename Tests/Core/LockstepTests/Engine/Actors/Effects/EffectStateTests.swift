@@ -78,7 +78,7 @@ struct EffectStateTests {
         let due = [proposed(&before, at: 1000), proposed(&after, at: 1000)]
         #expect(due[0].count == 100 && due[0] == due[1])
         let ready = [before.outbox.takeReady { _ in false }, after.outbox.takeReady { _ in false }]
-        #expect(ready[0].count == 18 && Set(ready[0].map(\.key)) == Set(ready[1].map(\.key)))
+        #expect(ready[0].count == 19 && Set(ready[0].map(\.key)) == Set(ready[1].map(\.key)))
         #expect(after.forwarded.lastPlace(of: origin) == place(4))
         #expect(after.forwarded.note(origin, upTo: place(4), []) == [failure])
     }
@@ -124,7 +124,7 @@ struct EffectStateTests {
     func beginsOneBatchOfAGroupAtATime() throws {
         var effects = effects(timers: 0, outbox: 50)
         let begun = Set(effects.outbox.takeReady { _ in false }.map(\.key))
-        #expect(begun.count == 18)
+        #expect(begun.count == 19)
         let done = DoneEffect(place: place(4), target: "1")
         let removed = [effects.outbox.remove(done), effects.outbox.remove(done)]
         #expect(removed.map { $0?.places } == [[place(1), place(4)], nil])

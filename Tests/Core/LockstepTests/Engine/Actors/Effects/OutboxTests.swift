@@ -223,6 +223,21 @@ struct OutsideEffectTests {
         }
     }
 
+    @Test("Effects that fail or hang do not block a later effect", arguments: [false, true])
+    func doNotBlockOthers(hangs: Bool) async throws {
+        let outside = Outside()
+        try await withTills { effect, id in
+            guard effect != .receipt(number: -1) else { return outside.note(effect, id) }
+            if hangs { try await Task.sleep(for: .seconds(3600)) }
+            throw NegativeAmount()
+        } _: { _, tills, _ in
+            for number in 0..<40 { _ = try await tills[0].sendReceipt(number) }
+            let id = try await tills[0].sendReceipt(-1)
+            while try await tills[0].group.status().outbox > 40 { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(outside.done.map(\.id) == [id])
+        }
+    }
+
     @Test("An effect is reported as failed after its last attempt")
     func failAfterSoManyAttempts() async throws {
         let outside = Outside()

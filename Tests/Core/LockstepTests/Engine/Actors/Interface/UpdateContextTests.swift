@@ -25,6 +25,11 @@ distributed actor Dice {
         return note
     }
 
+    distributed func roll(in seconds: Double) throws -> Date {
+        try at(context.date + seconds).roll()
+        return context.date + seconds
+    }
+
     @Query
     distributed func all() -> [Note] { notes }
 
@@ -54,9 +59,21 @@ struct UpdateContextTests {
     func givesIdentifiersInTheFormOfUUIDs() async throws {
         try await withDice { dice in
             for _ in 0..<20 {
-                let id = try await dice[0].roll().id.description
+                let id = try await dice[0].roll().id.uuidString.lowercased()
                 #expect(id.wholeMatch(of: /[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}/) != nil)
             }
+        }
+    }
+
+    @Test("A timer for a date runs at that date or later, and a timer for a far date waits")
+    func timersAtDates() async throws {
+        try await withDice { dice in
+            _ = try await dice[0].roll(in: .infinity)
+            _ = try await dice[0].roll(in: -.infinity)
+            let due = try await dice[0].roll(in: 0.05)
+            try await dice[0].group.wait { $0.all().count >= 2 }
+            #expect(Date(try await dice[0].all()[1].time) >= due)
+            #expect(try await dice[0].group.status().timers == 1)
         }
     }
 

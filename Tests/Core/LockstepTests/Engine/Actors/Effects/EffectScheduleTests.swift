@@ -1,0 +1,50 @@
+import Testing
+
+@testable import LockstepEngine
+
+@Suite("The schedule of external effects")
+struct EffectScheduleTests {
+    private let healthy = EffectID.Place(version: 2, index: 0)
+    private let second = EffectSchedule.patience
+
+    private func schedule(of count: Int) -> EffectSchedule {
+        var schedule = EffectSchedule()
+        for index in 0..<count { schedule.add([], at: EffectID.Place(version: 1, index: index), now: 0) }
+        return schedule
+    }
+
+    @Test("The 16 oldest effects begin, and each effect that is done lets the next one begin")
+    func beginsInOrder() {
+        var schedule = schedule(of: 20)
+        let begun = schedule.takeReady(at: 0)
+        #expect(begun.map(\.place.index) == Array(0..<16))
+        #expect(schedule.takeReady(at: 1).isEmpty)
+        schedule.remove(begun[3].place)
+        schedule.remove(EffectID.Place(version: 1, index: 16))
+        #expect(schedule.takeReady(at: 2).map(\.place.index) == [17])
+    }
+
+    @Test("The retries of thousands of effects do not delay a new effect")
+    func retriesHaveTheirOwnSlots() {
+        var schedule = schedule(of: 3200)
+        for _ in 0..<200 {
+            for attempt in schedule.takeReady(at: 0) { schedule.retry(attempt.place, at: 10) }
+        }
+        #expect(schedule.nextTime == 10)
+        #expect(schedule.takeReady(at: 10).map(\.number) == Array(repeating: 2, count: 16))
+        schedule.add([], at: healthy, now: 11)
+        #expect(schedule.takeReady(at: 11).map(\.place) == [healthy])
+    }
+
+    @Test("A new effect passes thousands of effects that hang, and each of those begins once")
+    func hangingEffectsGiveWay() {
+        var schedule = schedule(of: 3200)
+        var begun = schedule.takeReady(at: 0).map(\.place)
+        schedule.add([], at: healthy, now: 1)
+        #expect(schedule.nextTime == second)
+        begun += schedule.takeReady(at: second).map(\.place)
+        #expect(begun.count == 32 && begun.contains(healthy) && begun.contains { $0.index == 16 })
+        while let time = schedule.nextTime { begun += schedule.takeReady(at: time).map(\.place) }
+        #expect(begun.count == 3201 && Set(begun).count == 3201)
+    }
+}
