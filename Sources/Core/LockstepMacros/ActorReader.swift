@@ -208,7 +208,8 @@ extension ActorReader {
         let property = PropertyDescription(
             name: name.text, oldName: variable.attributes.renamedFrom, index: propertyCount, place: place(name),
             isConstant: variable.isConstant,
-            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap, migrations: variable.migrations)
+            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap, migrations: variable.migrations,
+            keyType: binding.keyType)
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {
             report(.sameLabel(property, at: name))

@@ -46,6 +46,7 @@ extension ActorDescription {
             + ofShards("LockstepShards.Shard.describe(Sharded.keyedMaps, to: &schema)")
         items += migrations.flatMap { $0.lines { ["schema.add(migrationTo: \($0.level))"] } }
         items += calledActors.map { "schema.add(called: \($0))" }
+        items += keyTypeChecks
         items += effectDefaults.map(\.schemaItem)
         let body =
             ["\(items.isEmpty ? "let" : "var") schema = Lockstep.SchemaBuilder(Self.self\(levelArgument))"] + items

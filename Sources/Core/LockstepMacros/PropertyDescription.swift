@@ -17,6 +17,8 @@ struct PropertyDescription {
     let isKeyedMap: Bool
     /// The migrations of a keyed map, the latest first.
     let migrations: [MigratedDescription]
+    /// The key type of a keyed map, as spelled.
+    var keyType: String?
 
     /// The name in snapshots, as a string literal: that of the earliest release.
     var label: String { (oldName ?? name.withoutBackticks).quoted }
