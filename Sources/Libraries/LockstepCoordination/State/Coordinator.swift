@@ -308,13 +308,6 @@ distributed actor Coordinator: ViewAware, ClientAware {
         if wasFirst { resetDueTimer() }
     }
 
-    /// Sets ``dueTimer`` for the first of ``dueItems``.
-    private func resetDueTimer() {
-        if let timer = dueTimer.take() { cancel(timer) }
-        guard let first = dueItems.first?.key else { return }
-        dueTimer = try? after(Timestamp(nanoseconds: first.time) - context.now).resumeDueItems()
-    }
-
     /// Requeues the first paused items that are due.
     distributed func resumeDueItems() {
         for _ in 0..<Self.resumedMax {
@@ -500,6 +493,17 @@ distributed actor Coordinator: ViewAware, ClientAware {
             if !keepsCallers { queues[key]?.forgetCallers(where: isGone) }
             handBack(of: key, isFailure: true, where: isGone)
         }
+    }
+}
+
+// The macro does not see the timer in an extension. Otherwise the updates of queues would be refused in a group that has reached the limit
+// of timers at level 1, and its log would replay to another state.
+extension Coordinator {
+    /// Sets ``dueTimer`` for the first of ``dueItems``.
+    private func resetDueTimer() {
+        if let timer = dueTimer.take() { cancel(timer) }
+        guard let first = dueItems.first?.key else { return }
+        dueTimer = after(Timestamp(nanoseconds: first.time) - context.now).resumeDueItems()
     }
 }
 

@@ -25,8 +25,8 @@ distributed actor Dice {
         return note
     }
 
-    distributed func roll(in seconds: Double) throws -> Date {
-        try at(context.date + seconds).roll()
+    distributed func roll(in seconds: Double) -> Date {
+        at(context.date + seconds).roll()
         return context.date + seconds
     }
 
