@@ -238,7 +238,8 @@ let package = Package(
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(
-            "Libraries/LockstepTesting", ["CLockstepTesting", "Lockstep", "LockstepProcesses", .logging],
+            "Libraries/LockstepTesting",
+            ["CLockstepTesting", "Lockstep", "LockstepProcesses", "LockstepShards", .logging],
             isSimulated: true),
 
         // Services: the store, streams, files and pipelines, each with the port that other programs use.
@@ -382,7 +383,7 @@ let package = Package(
         .tests(
             "Libraries/LockstepByzantineTests",
             ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
-        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepTesting"]),
+        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",
             ["Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting", .nioCore],

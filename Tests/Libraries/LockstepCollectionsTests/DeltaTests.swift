@@ -64,7 +64,7 @@ struct DeltaTests {
 
     /// Hosts a warehouse, and gives each member a snapshot with some deltas.
     private func host(in cluster: TestCluster, deltas: Int, options: GroupOptions? = nil) async throws -> TestGroup<
-        Warehouse
+        Warehouse.Handle
     > {
         let warehouse = try await cluster.host("warehouse", options: options) { Warehouse(actorSystem: $0) }
         try await warehouse["a"].fill(2000)
@@ -76,7 +76,7 @@ struct DeltaTests {
         return warehouse
     }
 
-    private func hash(of warehouse: TestGroup<Warehouse>, at name: String) async throws -> UInt64 {
+    private func hash(of warehouse: TestGroup<Warehouse.Handle>, at name: String) async throws -> UInt64 {
         try await warehouse[name].group.wait { _ in true }
         return try await warehouse[name].group.stateHash()
     }

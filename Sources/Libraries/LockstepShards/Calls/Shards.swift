@@ -46,6 +46,9 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
     }
 
+    /// Returns when the shards have begun, and this process can call each of them.
+    package func openAll() async throws { try await groups.open(first: groupCount) }
+
     /// Returns the shards with another consistency for their queries.
     public func reading(_ consistency: Consistency) -> Shards {
         var shards = self

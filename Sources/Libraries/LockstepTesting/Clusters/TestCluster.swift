@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepShards
 import Logging
 import Synchronization
 
@@ -45,8 +46,8 @@ public func withTestCluster<Result>(
 public final class TestCluster: Sendable {
     private struct State {
         var running: [String: Node] = [:]
-        /// The closures that host the groups on a node, in the order of their first hosting.
-        var hostings: [@Sendable (Node) async throws -> Void] = []
+        /// The releases that each node hosts, by the node's name and in the order of their first hosting.
+        var hostings: [String: [TestHosting]] = [:]
         var folder: TemporaryFolder?
     }
 
@@ -115,6 +116,11 @@ public final class TestCluster: Sendable {
 
     private var isDurable: Bool { configurations[0].dataDirectory != nil }
 
+    /// The names of the nodes that host groups, which are all but the witnesses.
+    private var hostNames: [String] { configurations.filter { $0.role != .witness }.map(\.name) }
+
+    private func hostings(of name: String) -> [TestHosting] { state.withLock { $0.hostings[name] ?? [] } }
+
     /// Waits until `isDone` returns true. Returns false if it has not done so within `limit`.
     private func wait(upTo limit: Duration, until isDone: () async throws -> Bool) async throws -> Bool {
         let deadline = ContinuousClock.now + limit
@@ -149,6 +155,18 @@ public final class TestCluster: Sendable {
         }
     }
 
+    /// Waits as ``waitForGroups()`` does, and also for the shards that the nodes host only when the map of the shards names them.
+    private func waitForGroupsAndShards() async throws {
+        try await waitForGroups()
+        let opened = try await concurrentMap(majority) { node in
+            // The map of a suspended actor may not answer.
+            guard await node.groupStates().allSatisfy(\.isReady) else { return false }
+            for hosting in self.hostings(of: node.configuration.name) { try await hosting.openShards(node) }
+            return true
+        }
+        if !opened.contains(false) { try await waitForGroups() }
+    }
+
     private func configuration(of name: String) throws -> NodeConfiguration {
         guard let configuration = configurations.first(where: { $0.name == name }) else {
             throw TestClusterError("The cluster has no node \"\(name)\". Name one of \(names.joined(separator: ", ")).")
@@ -168,21 +186,138 @@ public final class TestCluster: Sendable {
         _ id: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions? = nil,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
-    ) async throws -> TestGroup<Replica> {
-        guard network.isolated.isEmpty else {
-            throw TestClusterError("\"\(id)\" cannot be hosted during a partition. Host it before, or call `heal`.")
-        }
-        let group = TestGroup<Replica>(id)
-        let options = options ?? GroupOptions(durability: isDurable ? .everyMember : .inMemory)
-        let hosting: @Sendable (Node) async throws -> Void = { node in
-            guard node.configuration.role != .witness else { return }
-            let handle = try await node.host(id, placement: placement, options: options, performing: perform, make)
-            group.note(handle, on: node.configuration.name)
-        }
-        _ = try await concurrentMap(running, hosting)
-        state.withLock { $0.hostings.append(hosting) }
-        try await waitForGroups()
+    ) async throws -> TestGroup<Replica.Handle> {
+        let group = TestGroup<Replica.Handle>(.init(id: id, placement: placement, options: options ?? usualOptions))
+        try await add(TestHosting(group, perform, make))
         return group
+    }
+
+    /// Hosts an actor in shards on all running nodes, and on each node that starts later. Returns when the shards have begun.
+    ///
+    /// `shards` is the number of shards with which the actor begins. See ``host(_:placement:options:performing:_:)`` for the other
+    /// parameters and the errors.
+    public func host<Replica: ReplicatedActor>(
+        _ id: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        options: GroupOptions? = nil,
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> TestGroup<Replica.Sharded> where Replica.Sharded: ShardedHandle<Replica> {
+        let group = TestGroup<Replica.Sharded>(
+            .init(id: id, placement: placement, options: options ?? usualOptions, shards: shards))
+        try await add(TestHosting(sharded: group, perform, make))
+        return group
+    }
+
+    private var usualOptions: GroupOptions { GroupOptions(durability: isDurable ? .everyMember : .inMemory) }
+
+    private func add(_ hosting: TestHosting) async throws {
+        guard network.isolated.isEmpty else {
+            throw TestClusterError(
+                "\"\(hosting.id)\" cannot be hosted during a partition. Host it before, or call `heal`.")
+        }
+        _ = try await concurrentMap(running.filter { $0.configuration.role != .witness }, hosting.host)
+        state.withLock { state in for name in hostNames { state.hostings[name, default: []].append(hosting) } }
+        try await waitForGroupsAndShards()
+    }
+
+    /// Changes the number of an actor's shards, and returns when all keys have moved.
+    ///
+    /// - Throws: ``TestClusterError`` if no node of the majority hosts this release, or the errors of `Shards.resize(to:progress:)`.
+    public func resize(_ group: TestGroup<some ShardedHandle>, to count: Int) async throws {
+        // A witness has no handle, and neither has a node with another release.
+        guard let handle = majority.compactMap({ try? group[$0.configuration.name] }).first else {
+            throw TestClusterError(
+                "No node of a majority hosts this release of \"\(group.settings.id)\". Start a majority, and pass the latest release."
+            )
+        }
+        try await handle.shards.resize(to: count)
+        try await waitForGroupsAndShards()
+    }
+
+    // MARK: - Upgrades
+
+    /// Restarts one node after the other with another release of an actor, and returns the group of that release.
+    ///
+    /// Each node leaves in order, and is ready again before the next node leaves. The placement and the options stay the same. If a
+    /// node refuses the release, that node goes back to the former release, and the method throws the refusal.
+    ///
+    /// - Parameters:
+    ///   - group: The former release. Its handles call the nodes that are not upgraded yet.
+    ///   - perform: Performs the external effects of the new release. By default they count as done at once.
+    ///   - make: Makes a replica of the new release.
+    ///   - afterEach: Runs after each restart, with the node's name and the new release. Use it to call both releases side by side.
+    /// - Throws: ``TestClusterError`` if a node is down or cut off, or if a cluster in memory has fewer than three nodes; or the error
+    ///   of a node.
+    public nonisolated(nonsending) func upgrade<Replica: ReplicatedActor>(
+        _ group: TestGroup<some ReplicatedHandle>,
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica,
+        afterEach: nonisolated(nonsending) (_ node: String, TestGroup<Replica.Handle>) async throws -> Void = { _, _ in
+        }
+    ) async throws -> TestGroup<Replica.Handle> {
+        let upgraded = TestGroup<Replica.Handle>(group.settings.upgraded)
+        for name in hostNames {
+            try await upgrade(name, from: group, to: TestHosting(upgraded, perform, make))
+            try await afterEach(name, upgraded)
+        }
+        return upgraded
+    }
+
+    /// Restarts one node after the other with another release of a sharded actor, and returns the shards of that release.
+    ///
+    /// The steps, the parameters and the errors are those of the upgrade of an actor without shards.
+    public nonisolated(nonsending) func upgrade<Replica: ReplicatedActor>(
+        _ group: TestGroup<some ShardedHandle>,
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica,
+        afterEach: nonisolated(nonsending) (_ node: String, TestGroup<Replica.Sharded>) async throws -> Void = { _, _ in
+        }
+    ) async throws -> TestGroup<Replica.Sharded> where Replica.Sharded: ShardedHandle<Replica> {
+        let upgraded = TestGroup<Replica.Sharded>(group.settings.upgraded)
+        for name in hostNames {
+            try await upgrade(name, from: group, to: TestHosting(sharded: upgraded, perform, make))
+            try await afterEach(name, upgraded)
+        }
+        return upgraded
+    }
+
+    private func upgrade<Former>(_ name: String, from group: TestGroup<Former>, to release: TestHosting) async throws {
+        guard majority.count == names.count else {
+            throw TestClusterError(
+                "\"\(release.id)\" cannot be upgraded while a node is down or cut off. Call `start` or `heal` first.")
+        }
+        guard isDurable || names.count >= 3 else {
+            throw TestClusterError(
+                "A cluster in memory needs 3 nodes for an upgrade, and has \(names.count). Add nodes, or make it durable."
+            )
+        }
+        let former = hostings(of: name)
+        do {
+            try await restart(name, with: former.map { $0.id == release.id ? release : $0 })
+        } catch let refusal as LockstepError where refusal.code == .schemaMismatch {
+            try await restart(name, with: former)
+            throw refusal
+        }
+        group.note(nil, on: name)
+    }
+
+    /// Lets a node leave, starts it with some releases, and waits until all nodes are ready.
+    private func restart(_ name: String, with hostings: [TestHosting]) async throws {
+        try await self[name].leave()
+        state.withLock { state in
+            state.running[name] = nil
+            state.hostings[name] = hostings
+        }
+        try await start([name])
+        var obstacles: [String] = []
+        let isReady = try await wait(upTo: configurations[0].callTimeout) {
+            obstacles = try await concurrentMap(running) { await $0.report().notReady }.compactMap(\.self)
+            return obstacles.isEmpty
+        }
+        guard isReady else {
+            throw TestClusterError(
+                "The nodes are not ready after the restart of \"\(name)\": \(obstacles). Check their log.")
+        }
     }
 
     // MARK: - Crashes and restarts
@@ -216,12 +351,11 @@ public final class TestCluster: Sendable {
                 "A cluster in memory cannot get a lost majority back. Call `restart`, or make it durable.")
         }
         let nodes = try await join(starting, logger)
-        let hostings = state.withLock { state in
-            for node in nodes { state.running[node.configuration.name] = node }
-            return state.hostings
+        state.withLock { state in for node in nodes { state.running[node.configuration.name] = node } }
+        _ = try await concurrentMap(nodes) { node in
+            for hosting in self.hostings(of: node.configuration.name) { try await hosting.host(node) }
         }
-        _ = try await concurrentMap(nodes) { node in for hosting in hostings { try await hosting(node) } }
-        try await waitForGroups()
+        try await waitForGroupsAndShards()
     }
 
     /// Crashes all running nodes, ends any partition, and starts all nodes.
