@@ -8,6 +8,10 @@ struct ActorDescription {
     let access: String
     /// The release of the actor.
     let level: Int
+    /// The type of the keys as spelled; nil unless each key has an actor of its own.
+    var keyType: String?
+    /// The variables of an actor by key. Its ``properties`` have one keyed map in their place.
+    var variables: [ActorVariable] = []
     var methods: [Conditional<MethodDescription>] = []
     /// The stored properties that are replicated.
     var properties: [Conditional<PropertyDescription>] = []

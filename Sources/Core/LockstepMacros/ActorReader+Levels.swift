@@ -4,7 +4,7 @@ import SwiftSyntax
 extension ActorReader {
     /// Checks that the actor's own level can be read.
     mutating func checkLevel() {
-        guard attribute.arguments != nil, let mistake = attribute.levelMistake(from: 1) else { return }
+        guard attribute.spelledLevel != nil, let mistake = attribute.levelMistake(from: 1) else { return }
         report(mistake)
     }
 

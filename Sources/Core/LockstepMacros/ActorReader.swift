@@ -46,6 +46,7 @@ struct ActorReader {
         self.surroundings = surroundings
         self.place = place
         actor = ActorDescription(declaration, level: attribute.level ?? 1)
+        actor.keyType = attribute.spelledKey?.as(MemberAccessExprSyntax.self)?.base?.trimmedDescription
     }
 
     /// Reads every member.
@@ -75,7 +76,13 @@ struct ActorReader {
         checkAccess()
         checkLevel()
         checkMigratedMaps()
-        if actor.isSharded { for mistake in KeyedMistakes(declaration).all { report(mistake) } }
+        if let key = attribute.spelledKey {
+            for mistake in KeyedActorMistakes(declaration, key: key).all { report(mistake) }
+            actor.properties.append(.element(ActorStateExpansion(actor: actor).keyedMap(index: propertyCount)))
+            actor.methods = actor.methods.map { $0.map(\.ofKeyedActor) }
+        } else if actor.isSharded {
+            for mistake in KeyedMistakes(declaration).all { report(mistake) }
+        }
     }
 
     private mutating func read(_ items: MemberBlockItemListSyntax) -> Members {
@@ -208,13 +215,17 @@ extension ActorReader {
         let property = PropertyDescription(
             name: name.text, oldName: variable.attributes.renamedFrom, index: propertyCount, place: place(name),
             isConstant: variable.isConstant,
-            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap, migrations: variable.migrations,
-            keyType: binding.keyType)
+            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap,
+            migrations: binding.isKeyedMap || actor.keyType != nil ? variable.migrations : [], keyType: binding.keyType)
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {
             report(.sameLabel(property, at: name))
         }
-        members.properties.append(.element(property))
+        if actor.keyType == nil || variable.isConstant {
+            members.properties.append(.element(property))
+        } else if variable.problemInKeyedActor(of: binding) == nil {
+            actor.variables.append(ActorVariable(property, binding))
+        }
         propertyCount += 1
     }
 

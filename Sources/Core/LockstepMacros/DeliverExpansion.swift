@@ -20,9 +20,10 @@ extension ActorDescription {
 
 extension MethodDescription {
     fileprivate func deliverCase(isOfShard: Bool) -> String {
+        let arguments = parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
+        let declarations = (hasActorKey ? ["let actorKey: Key"] : []) + arguments
         let statements =
-            parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
-            + admission + roomChecks + [decoding]
+            declarations + admission + roomChecks + [decoding]
             + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["\(reply) { \(invocation) }"])
         let shorter = shorterForms.map { form in
             condition(of: form).map { "\(form.number) where \($0)" } ?? "\(form.number)"
@@ -34,10 +35,13 @@ extension MethodDescription {
 
     /// The code that runs the method if its keys are free in this shard, and restricts it to them.
     private var runInShard: [String] {
-        [
-            "let keys = \(namedKeys(among: parameters.indices.map { "a\($0)" }))",
+        let run =
+            hasActorKey
+            ? "lockstepActors.run(actorKey, keys, isQuery: \(isQuery), in: self)" : "lockstepShard.run(keys, in: self)"
+        return [
+            "let keys = \(namedKeys(among: parameters.indices.map { "a\($0)" }, actorKey: "actorKey"))",
             "guard self.lockstepShard.admits(&call, keys, isQuery: \(isQuery), in: self) else { return }",
-            "\(reply) { try self.lockstepShard.run(keys) { \(invocation) } }",
+            "\(reply) { try self.\(run) { \(invocation) } }",
         ]
     }
 
@@ -58,7 +62,9 @@ extension MethodDescription {
 
     private var decoding: String {
         let statements =
-            parameters.indices.map(decodingOfArgument) + ["try call.endOfArguments()"]
+            (hasActorKey ? ["actorKey = try call.argument()"] : []) + parameters.indices.map(decodingOfArgument) + [
+                "try call.endOfArguments()"
+            ]
         return """
             \(statements.inBraces(after: "do")) catch {
                 call.reject(error)

@@ -98,10 +98,11 @@ extension MethodDescription {
         -> String
     {
         let send = "\(receiver)(\(keys.map { "\($0), " } ?? "")\(number))"
-        if parameters.isEmpty { return "\(send) { _ in }" }
+        let values = (hasActorKey ? ["self.actorKey"] : []) + parameters.map(\.name)
+        if values.isEmpty { return "\(send) { _ in }" }
         // The user may have a parameter of the closure's name.
         let arguments = "call".avoiding(parameters.map(\.name))
-        let body = ["\(arguments) in"] + parameters.map { "    try \(arguments).add(\($0.name))" }
+        let body = ["\(arguments) in"] + values.map { "    try \(arguments).add(\($0))" }
         return "\(send) { \(body.joined(separator: "\n"))\n}"
     }
 }

@@ -3,8 +3,14 @@ import SwiftSyntax
 extension AttributeSyntax {
     /// The level that the attribute names, as spelled.
     var spelledLevel: ExprSyntax? {
-        guard case .argumentList(let arguments)? = arguments, arguments.count == 1 else { return nil }
-        return arguments.first?.expression
+        guard case .argumentList(let arguments)? = arguments else { return nil }
+        let others = arguments.filter { $0.label?.text != "key" }
+        return others.count == 1 ? others.first?.expression : nil
+    }
+
+    /// The argument of `@Replicated(key:)`.
+    var spelledKey: ExprSyntax? {
+        arguments?.as(LabeledExprListSyntax.self)?.first { $0.label?.text == "key" }?.expression
     }
 
     /// The level that the attribute names, if it is spelled as a literal.

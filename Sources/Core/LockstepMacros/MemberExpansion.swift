@@ -11,8 +11,9 @@ extension ActorDescription {
         if !takenNames.contains(.hashState) { members.append(hashStateMember) }
         if !takenNames.contains(.writeState) { members.append(writeStateMember) }
         if !takenNames.contains(.readState) { members.append(readStateMember) }
-        if canConform { members += [handleMember, deferredMember, queriesMember] }
+        if canConform { members += [ofOneShard.handleMember, deferredMember, ofOneShard.queriesMember] }
         if canConform, isSharded { members += shardMembers }
+        if canConform, let keyType { members += keyedActorMembers(keyType: keyType) }
         return members
     }
 
@@ -45,6 +46,7 @@ extension ActorDescription {
             methods.flatMap { $0.lines(\.schemaItem) } + properties.flatMap { $0.lines { [$0.schemaItem] } }
             + ofShards("LockstepShards.Shard.describe(Sharded.keyedMaps, to: &schema)")
         items += migrations.flatMap { $0.lines { ["schema.add(migrationTo: \($0.level))"] } }
+        items += ActorStateExpansion(actor: self).schemaItems
         items += calledActors.map { "schema.add(called: \($0))" }
         items += keyTypeChecks
         items += effectDefaults.map(\.schemaItem)
@@ -66,19 +68,22 @@ extension ActorDescription {
 extension MethodDescription {
     /// The method's schema entry. The compiler reports types that are not `Sendable` here.
     fileprivate var schemaItem: [String] {
-        let types = signature.map { "(\($0)).self" }
+        let actorKey = hasActorKey ? ["self"] : []
+        let types = ((hasActorKey ? ["Key"] : []) + signature).map { "(\($0)).self" }
         let parameters = types.dropLast().joined(separator: ", ")
         let thrown = failure.map { ", throwing: (\($0)).self" } ?? ""
         let renamed = oldName.map { ", renamedFrom: \($0.quoted)" } ?? ""
         let kind = kind == .update ? "" : ", kind: .\(kind.rawValue)"
-        let names = self.parameters.isEmpty ? "" : ", named: \(Self.list(self.parameters.map(\.name.withoutBackticks)))"
-        let keyed = keys.map { ", keys: \(Self.list($0))" } ?? ""
+        let parameterNames = actorKey + self.parameters.map(\.name.withoutBackticks)
+        let names = parameterNames.isEmpty ? "" : ", named: \(Self.list(parameterNames))"
+        let keyed = keys.map { ", keys: \(Self.list(actorKey + $0))" } ?? ""
         let code =
             "schema.add(\(number), \(fullName.quoted)\(renamed)\(kind), taking: [\(parameters)], "
             + "returning: \(types.last ?? "Void.self")\(thrown)\(names)\(keyed))"
         let forms = shorterForms.map { form in
             let value = self.parameters[form.omitted[0]].constantDefault ?? ""
-            let item = "schema.addForm(\(form.number), \(form.name.quoted), omitting: \(form.omitted[0]), \(value))"
+            let item =
+                "schema.addForm(\(form.number), \(form.name.quoted), omitting: \(actorKey.count + form.omitted[0]), \(value))"
             return condition(of: form).map { "if \($0) { \(item) }" } ?? item
         }
         return (place?.reporting(code) ?? [code]) + forms
@@ -88,7 +93,7 @@ extension MethodDescription {
 }
 
 extension PropertyDescription {
-    fileprivate var schemaItem: String {
+    var schemaItem: String {
         "schema.add(property: \(label)) { (actor: isolated Self) in actor.\(name) }"
     }
 }

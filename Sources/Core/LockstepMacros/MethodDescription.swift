@@ -51,6 +51,8 @@ struct MethodDescription {
     let since: Int?
     /// The names of the parameters that are keys; nil unless the method is marked `@Keyed`.
     var keys: [String]?
+    /// True if the key of an actor by key travels before the arguments.
+    var hasActorKey = false
     /// The method's source location, if known.
     let place: SourcePlace?
     /// The access modifier with a space after it, or nothing.

@@ -15,11 +15,14 @@ struct PropertyDescription {
     /// True if assigning it runs code of the user's.
     let isObserved: Bool
     let isKeyedMap: Bool
-    /// The migrations of a keyed map, the latest first.
+    /// The migrations of a keyed map or of a variable of an actor by key, the latest first.
     let migrations: [MigratedDescription]
     /// The key type of a keyed map, as spelled.
     var keyType: String?
 
-    /// The name in snapshots, as a string literal: that of the earliest release.
-    var label: String { (oldName ?? name.withoutBackticks).quoted }
+    /// The name in snapshots: that of the earliest release.
+    var storedName: String { oldName ?? name.withoutBackticks }
+
+    /// The name in snapshots, as a string literal.
+    var label: String { storedName.quoted }
 }

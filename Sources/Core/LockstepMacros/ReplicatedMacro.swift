@@ -43,8 +43,10 @@ extension ReplicatedMacro: ExtensionMacro {
         guard let actor = ActorDeclSyntax.distributed(declaration), !protocols.isEmpty,
             !node.isRepeated(in: actor.attributes, context)
         else { return [] }
-        guard ActorReader.reading(actor, marked: node, in: context).actor.canConform else { return [] }
-        return [try ExtensionDeclSyntax("extension \(type.trimmed): Lockstep.ReplicatedActor {}")]
+        let description = ActorReader.reading(actor, marked: node, in: context).actor
+        guard description.canConform else { return [] }
+        let further = description.keyType == nil ? "" : ", LockstepShards.KeyedActor"
+        return [try ExtensionDeclSyntax("extension \(type.trimmed): Lockstep.ReplicatedActor\(raw: further) {}")]
     }
 }
 

@@ -79,11 +79,16 @@ extension UpdateVisitor {
         return runsOnOne ? name.concurrencyMistake : name.mistake
     }
 
+    /// The runtime's methods that only an update may call, each with the numbers of its arguments.
+    private static let argumentCounts = [
+        "after": 1...1, "at": 1...1, "call": 1...4, "cancel": 1...1, "cancelTimer": 1...1, "delete": 0...0,
+        "perform": 1...1, "publish": 1...2, "timer": 2...2,
+    ]
+
     /// Checks that a query leaves no effect, which only one replica would have.
     private func checkEffect(_ call: FunctionCallExprSyntax) {
-        guard let token = call.nameOfOwnMethod,
-            ["after", "at", "call", "cancel", "perform", "publish"].contains(token.text),
-            call.arguments.count == 1, call.arguments.first?.label == nil, !names.isTaken(token.text)
+        guard let token = call.nameOfOwnMethod, Self.argumentCounts[token.text]?.contains(call.arguments.count) == true,
+            call.arguments.first?.label == nil, !names.isTaken(token.text)
         else { return }
         mistakes.append(.effect(token, inMarked: mark ?? ""))
     }

@@ -1,6 +1,35 @@
 @_exported import Lockstep
 @_exported import LockstepCollections
 
+/// Makes a `distributed actor` replicated, with one actor for each key. See <doc:ActorsByKey>.
+///
+/// ```swift
+/// @Replicated(key: UUID.self)
+/// distributed actor Cart {
+///     private var lines: [Line] = []
+///
+///     distributed func add(_ line: Line) { lines.append(line) }
+/// }
+///
+/// let carts = try await node.host("carts", shards: 8) { Cart(actorSystem: $0) }
+/// try await carts[id].add(line)
+/// ```
+///
+/// The rules of `@Replicated` apply, but an update that throws changes nothing. Each variable needs an initial value.
+///
+/// - Parameters:
+///   - key: The type of the keys.
+///   - level: The release of the actor, from 1, as an integer literal.
+@attached(
+    member,
+    names: named(ActorSystem), named(unownedExecutor), named(context), named(Handle), named(Deferred), named(Queries),
+    named(Sharded), named(lockstepShard), named(schema), named(deliver), named(hashState), named(writeState),
+    named(readState), named(Key), named(KeyHandle), named(LockstepState), named(lockstepState), named(lockstepActors)
+)
+@attached(extension, conformances: ReplicatedActor, KeyedActor)
+public macro Replicated<Key: ShardKey>(key: Key.Type, level: Int = 1) =
+    #externalMacro(module: "LockstepMacros", type: "ReplicatedMacro")
+
 /// Marks a method of a replicated actor that runs in the shard of its keys. An actor with such a method can be hosted in shards.
 ///
 /// ```swift
@@ -12,7 +41,7 @@
 /// ```
 ///
 /// The method may use exactly these keys of the actor's ``KeyedMap`` properties. If the keys are in different shards, the method
-/// still runs once, atomically.
+/// still runs once, atomically. In a ``KeyedActor``, the keys name the other actors that the method uses.
 ///
 /// - Parameter parameters: The names of the parameters that are keys. Each has a ``ShardKey`` type, or is a sequence of such keys.
 @attached(peer)
@@ -24,7 +53,7 @@ public macro Keyed(by parameters: String...) = #externalMacro(module: "LockstepM
 @attached(peer)
 public macro PerShard() = #externalMacro(module: "LockstepMacros", type: "PerShardMacro")
 
-/// Marks a ``KeyedMap`` whose values had another type or meaning, under another name, before a level of the actor.
+/// Marks a ``KeyedMap``, or a variable of a ``KeyedActor``, whose values had another type or meaning, under another name, before a level of the actor.
 ///
 /// ```swift
 /// @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 100 }, down: { $0 / 100 })

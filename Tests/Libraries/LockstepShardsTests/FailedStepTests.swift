@@ -45,13 +45,11 @@ distributed actor Bookings {
 
     func effectFailed(_ failure: EffectFailure) {
         guard let guest = charges.removeValue(forKey: failure.id) else { return }
-        writeUnseenByTheMacro(guest)
-        after(.zero).release(guest)
+        release(guest)
     }
-}
 
-extension Bookings {
-    private func writeUnseenByTheMacro(_ guest: String) { seats[guest] = 100 }
+    /// Leaves an effect that belongs to no key, so its handler has no key either.
+    distributed func chargeWithoutKey(_ guest: String) { charges[perform(guest)] = guest }
 }
 
 private final class ErrorLines: Sendable {
@@ -73,7 +71,9 @@ private final class ErrorLines: Sendable {
 
 @Suite("A step that fails in a shard", .timeLimit(.minutes(2)))
 struct FailedStepTests {
-    @Test("A handler undoes a step through a keyed method, and its own write is refused aloud", arguments: [1, 3])
+    @Test(
+        "A handler undoes the step of its keys, and the write of a handler without keys is refused aloud",
+        arguments: [1, 3])
     func compensation(shards: Int) async throws {
         let errors = ErrorLines()
         try await withTestCluster(of: 1, logger: Logger(label: "test") { _ in ErrorLines.Handler(errors: errors) }) {
@@ -84,6 +84,7 @@ struct FailedStepTests {
                 "bookings", shards: shards, options: options, performing: { _, _ in throw Overdrawn(missing: 1) },
                 { Bookings(actorSystem: $0) })
             try await bookings.book(for: "ann")
+            try await bookings.all.chargeWithoutKey("ann")
             try await cluster.advanceClock(by: .seconds(1))
             #expect(try await bookings.counts(of: ["ann"]) == [0])
             while !errors.lines.withLock({ $0.contains("a write to a KeyedMap was refused") }) {

@@ -203,9 +203,7 @@ struct MigrationTests {
             let straggler = try await cluster["c"].host(
                 "ledger/1", placement: .replicas(3, atLeast: 1), options: options
             ) {
-                let actor = InEuros.Ledger(actorSystem: $0)
-                Shard.attach(actor, to: "ledger", at: 1, ShardTuning())
-                return actor
+                try Shard.make(1, of: "ledger", ShardTuning(), in: $0) { InEuros.Ledger(actorSystem: $0) }
             }
             for name in ["a", "b"] { try await members.restart(name, in: inCents) }
             let ledger = try members["a"]

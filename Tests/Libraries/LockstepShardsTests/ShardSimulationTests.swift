@@ -12,7 +12,7 @@ struct ShardSimulationTests {
             #expect(result.violation == nil, "lockstep-lab sim --shards --replay \(seed)")
             counts.merge(result.counts, uniquingKeysWith: +)
         }
-        #expect(counts.count == 9 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
+        #expect(counts.count == 11 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
     }
 
     @Test("The checkers notice each rule that is taken out", arguments: ShardBug.allCases)

@@ -4,8 +4,8 @@ import SwiftSyntax
 ///
 /// It reads the methods' own bodies, and follows the calls of handlers. At run time a `KeyedMap` refuses the accesses that it misses.
 struct KeyedMistakes {
-    /// The methods that run as updates without being called.
-    private static let handlers = ["viewChanged(_:)", "sessionEnded(_:)", "effectFailed(_:)", "effectSucceeded(_:)"]
+    /// The methods that run as updates without being called, and without keys.
+    static let handlers = ["viewChanged(_:)", "sessionEnded(_:)"]
 
     private(set) var all: [Mistake] = []
     private var maps: Set<String> = []
@@ -107,7 +107,7 @@ struct KeyedMistakes {
 }
 
 /// Collects the names that some code uses by themselves or after `self.`, and those that it declares.
-private final class NameFinder: SyntaxVisitor {
+final class NameFinder: SyntaxVisitor {
     private(set) var uses: [(token: TokenSyntax, use: ExprSyntax, isOfSelf: Bool)] = []
     private(set) var declared: Set<String> = []
 
@@ -166,7 +166,7 @@ extension ExprSyntax {
 
 extension MemberBlockItemListSyntax {
     /// The declarations, including those in all clauses of an `#if`.
-    fileprivate var declarations: [DeclSyntax] {
+    var declarations: [DeclSyntax] {
         flatMap { item in
             item.decl.as(IfConfigDeclSyntax.self)?.clauses.flatMap {
                 $0.elements?.as(MemberBlockItemListSyntax.self)?.declarations ?? []

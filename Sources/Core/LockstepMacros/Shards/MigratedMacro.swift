@@ -3,6 +3,12 @@ import SwiftSyntaxMacros
 
 /// Marks a keyed map whose values had another form in an earlier release.
 struct MigratedMacro: MarkerMacro {
+    static func mistakeInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> Mistake? {
+        let isVariable = declaration.as(VariableDeclSyntax.self)?.isReplicatedVariable == true
+        return isVariable
+            ? mistake(inArgumentsOf: attribute) : mistake(of: attribute, on: declaration, isReplicated: true)
+    }
+
     static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake? {
         guard isReplicated, let variable = declaration.as(VariableDeclSyntax.self), variable.isReplicatedKeyedMap else {
             return Mistake(
@@ -10,6 +16,10 @@ struct MigratedMacro: MarkerMacro {
                 "'@Migrated' can only mark a 'KeyedMap' variable of a '@Replicated distributed actor'; use '@Migration' for other state"
             )
         }
+        return mistake(inArgumentsOf: attribute)
+    }
+
+    private static func mistake(inArgumentsOf attribute: AttributeSyntax) -> Mistake? {
         guard MigratedDescription(attribute) == nil else { return nil }
         return Mistake(
             "migrated-unknown", at: attribute,
@@ -37,32 +47,50 @@ struct MigratedDescription {
     }
 
     /// Returns the source of the arguments, for a nested type in which `Self` is not the actor.
-    func arguments(inside actor: String) -> String {
-        arguments.tokens(viewMode: .sourceAccurate).map { token in
+    func arguments(inside actor: String) -> String { Self.source(of: arguments, inside: actor) }
+
+    /// Returns the source of `up` or `down`, for a nested type; nil if the attribute lacks that function.
+    func function(_ label: String, inside actor: String) -> String? {
+        expression(label).flatMap {
+            $0.is(NilLiteralExprSyntax.self) ? nil : Self.source(of: $0.trimmed, inside: actor)
+        }
+    }
+
+    /// The type of the former values; nil unless `up` is a closure that spells it.
+    var formerType: String? {
+        let clause = expression("up")?.as(ClosureExprSyntax.self)?.signature?.parameterClause
+        return clause?.as(ClosureParameterClauseSyntax.self)?.parameters.first?.type?.trimmedDescription
+    }
+
+    private func expression(_ label: String) -> ExprSyntax? { arguments.first { $0.label?.text == label }?.expression }
+
+    private static func source(of code: some SyntaxProtocol, inside actor: String) -> String {
+        code.tokens(viewMode: .sourceAccurate).map { token in
             token.text == "Self" ? token.with(\.tokenKind, .identifier(actor)).description : token.description
         }.joined()
     }
 }
 
 extension VariableDeclSyntax {
-    /// The migrations of a keyed map, the latest first.
+    /// The migrations of a variable, the latest first.
     var migrations: [MigratedDescription] {
-        guard isReplicatedKeyedMap else { return [] }
+        guard isReplicatedVariable else { return [] }
         return attributes.compactMap { $0.as(AttributeSyntax.self).flatMap(MigratedDescription.init) }.sorted {
             $0.level > $1.level
         }
     }
 
-    fileprivate var isReplicatedKeyedMap: Bool {
+    fileprivate var isReplicatedKeyedMap: Bool { isReplicatedVariable && bindings.allSatisfy(\.isKeyedMap) }
+
+    fileprivate var isReplicatedVariable: Bool {
         !modifiers.isStatic && !isConstant && !isComputed && !attributes.has("Local")
-            && bindings.allSatisfy(\.isKeyedMap)
     }
 }
 
 extension ActorReader {
     /// Checks that each form of a keyed map has a name and a level of its own.
     mutating func checkMigratedMaps() {
-        let properties = actor.properties.flatMap(\.elements)
+        let properties = actor.properties.flatMap(\.elements) + actor.variables.map(\.property)
         var labels = Set(properties.map(\.label))
         for property in properties {
             var levels: Set<Int> = []

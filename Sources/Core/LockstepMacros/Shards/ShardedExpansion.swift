@@ -42,23 +42,37 @@ extension ActorDescription {
             /// Makes what encodes the calls for an outlet.
             \(access)init(_ outlet: LockstepShards.KeyedOutlet) { self.outlet = outlet }
             """
-        let deferred = [outlet] + each { $0.keys != nil && $0.kind == .update ? $0.keyedDeferredMethod : nil }
+        let deferred =
+            [outlet] + each { $0.keys != nil && $0.kind == .update ? $0.withoutActorKey.keyedDeferredMethod : nil }
+        let all = part("all", typed: "All", is: "The methods without keys, which run in every shard.") {
+            $0.keys == nil && $0.kind != .direct ? $0.allShardsMethod : nil
+        }
+        let calls = keyType == nil ? keyedMethods + ["", all] : ["", keySubscript]
         let body =
-            [head] + each { $0.keys == nil ? nil : $0.keyedMethod } + [
-                "",
-                part("pipeline", typed: "Pipeline", is: "The keyed updates, begun without waiting for the ones before.")
-                {
-                    $0.keys != nil && $0.kind == .update ? $0.keyedPipelineMethod : nil
-                }, "",
-                part("all", typed: "All", is: "The methods without keys, which run in every shard.") {
-                    $0.keys == nil && $0.kind != .direct ? $0.allShardsMethod : nil
-                }, "", "/// The keyed updates, as an update of another group leaves them for later.",
+            [head] + calls + [
+                "", "/// The keyed updates, as an update of another group leaves them for later.",
                 deferred.inBraces(after: "\(access)struct Deferred: LockstepShards.DeferredKeyedCalls"),
             ]
         return """
             /// The typed way to call the shards of ``\(name.withoutBackticks)`` by key.
             \(body.inBraces(after: "\(access)struct Sharded: LockstepShards.ShardedHandle"))
             """
+    }
+
+    /// The methods of a handle that are called by key, and their pipeline.
+    var keyedMethods: [String] {
+        let pipeline = part(
+            "pipeline", typed: "Pipeline", is: "The keyed updates, begun without waiting for the ones before."
+        ) {
+            $0.keys != nil && $0.kind == .update ? $0.keyedPipelineMethod : nil
+        }
+        return each { $0.keys == nil ? nil : $0.keyedMethod } + ["", pipeline]
+    }
+
+    /// The stored properties of a type whose methods call the shards.
+    var callingProperties: [String] {
+        [shardsProperty]
+            + (keyType == nil ? [] : ["/// The key of the actor that is called.\n\(access)let actorKey: Key"])
     }
 
     private var keyedMapsMember: String {
@@ -93,10 +107,10 @@ extension ActorDescription {
         let type = name.avoiding(methods.flatMap(\.elements).flatMap(\.namesInHeading))
         return """
             /// \(summary)
-            \(access)var \(property): \(type) { \(type)(shards: self.shards) }
+            \(access)var \(property): \(type) { \(type)(shards: self.shards\(keyType == nil ? "" : ", actorKey: self.actorKey")) }
 
             /// \(summary)
-            \(([shardsProperty] + each(method)).inBraces(after: "\(access)struct \(type): Sendable"))
+            \((callingProperties + each(method)).inBraces(after: "\(access)struct \(type): Sendable"))
             """
     }
 }
@@ -104,15 +118,18 @@ extension ActorDescription {
 extension MethodDescription {
     /// Returns the expression for the method's keys.
     ///
-    /// - Parameter values: The expressions for the arguments.
-    func namedKeys(among values: [String]) -> String {
+    /// - Parameters:
+    ///   - values: The expressions for the arguments.
+    ///   - actorKey: The expression for the key of an actor by key, which comes first.
+    func namedKeys(among values: [String], actorKey: String) -> String {
         let named = zip(parameters, values).filter { parameter, _ in
             keys?.contains(parameter.name.withoutBackticks) == true
         }
-        return "LockstepShards.NamedKeys()" + named.map { ".adding(\($1))" }.joined()
+        let all = (hasActorKey ? [actorKey] : []) + named.map(\.1)
+        return "LockstepShards.NamedKeys()" + all.map { ".adding(\($0))" }.joined()
     }
 
-    private var ownKeys: String { namedKeys(among: parameters.map(\.name)) }
+    var ownKeys: String { namedKeys(among: parameters.map(\.name), actorKey: "self.actorKey") }
 
     fileprivate var keyedMethod: String {
         encoding(

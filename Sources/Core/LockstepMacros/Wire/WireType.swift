@@ -44,12 +44,15 @@ struct WireCase {
 
 extension [WireField] {
     /// The fields in the order of the format: sorted by the bytes of their encoded names.
-    var inOrder: [WireField] { sorted { $0.key.encoded.lexicographicallyPrecedes($1.key.encoded) } }
+    var inOrder: [WireField] { sorted { $0.key.precedesAsFieldName($1.key) } }
 }
 
 extension String {
+    /// Returns true if a field of this name is encoded before a field of another name.
+    func precedesAsFieldName(_ other: String) -> Bool { encoded.lexicographicallyPrecedes(other.encoded) }
+
     /// The bytes of the string as `WireWriter` writes it.
-    fileprivate var encoded: [UInt8] {
+    private var encoded: [UInt8] {
         var head: [UInt8] = []
         var rest = utf8.count
         if rest < 0x40 {

@@ -4,26 +4,32 @@ import LockstepShards
 /// The actor of a simulation of shards. Each key has the list of the calls that have named it, in the order in which they have run.
 @Replicated
 distributed actor KeyedChronicle {
+    typealias Change = UInt64
+
     private var lists = KeyedMap<String, [UInt64]>()
 
     /// Adds a call to the lists of its keys, and returns its position in each.
     @Keyed(by: "keys")
     distributed func add(_ call: UInt64, to keys: [String]) -> [Int] {
-        keys.map { key in
+        publish(call)
+        return keys.map { key in
             lists[key, default: []].append(call)
             return lists[key, default: []].count - 1
         }
     }
 
-    /// Lets a timer add a call, or a call from this shard to the whole actor. `entry` only chooses the shard.
-    @Keyed(by: "entry")
-    distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) {
+    /// Lets a timer add a call, or a call from this shard to the whole actor. The timer or the call belongs to `owners`.
+    @Keyed(by: "owners")
+    distributed func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool) -> EffectID {
         if byTimer {
             after(.milliseconds(5)).add(number, to: keys)
         } else {
             call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
         }
     }
+
+    @Keyed(by: "owners")
+    distributed func withdraw(_ timer: EffectID, of owners: [String]) -> Bool { cancel(timer) }
 
     @Keyed(by: "keys") @Query
     distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { lists[$0] ?? [] } }
@@ -36,6 +42,8 @@ enum SecondRelease {
     /// The chronicle with each list in the reverse order. Both forms have one encoding, so only the checkers notice a missed migration.
     @Replicated(level: 2)
     distributed actor KeyedChronicle {
+        typealias Change = UInt64
+
         @Migrated(from: "lists", at: 2, up: Self.reversed, down: Self.reversed)
         private var latestFirst = KeyedMap<String, [UInt64]>()
 
@@ -43,20 +51,25 @@ enum SecondRelease {
 
         @Keyed(by: "keys")
         distributed func add(_ call: UInt64, to keys: [String]) -> [Int] {
-            keys.map { key in
+            publish(call)
+            return keys.map { key in
                 latestFirst[key, default: []].insert(call, at: 0)
                 return latestFirst[key, default: []].count - 1
             }
         }
 
-        @Keyed(by: "entry")
-        distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) {
+        @Keyed(by: "owners")
+        distributed func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool) -> EffectID
+        {
             if byTimer {
                 after(.milliseconds(5)).add(number, to: keys)
             } else {
                 call(KeyedChronicle.self, ShardWorkload.family, shards: 1).add(number, to: keys)
             }
         }
+
+        @Keyed(by: "owners")
+        distributed func withdraw(_ timer: EffectID, of owners: [String]) -> Bool { cancel(timer) }
 
         @Keyed(by: "keys") @Query
         distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { Self.reversed(latestFirst[$0] ?? []) } }
@@ -66,10 +79,12 @@ enum SecondRelease {
 }
 
 /// The handle of either release.
-protocol ChronicleHandle: ShardedHandle where Replica.Sharded == Self, Replica.Effect == Never {
+protocol ChronicleHandle: ShardedHandle
+where Replica.Sharded == Self, Replica.Effect == Never, Replica.Change == UInt64 {
     nonisolated(nonsending) func beginAdding(_ call: UInt64, to keys: [String]) async throws -> Call<[Int]>
-    nonisolated(nonsending) func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool)
-        async throws
+    nonisolated(nonsending) func addLater(_ number: UInt64, to keys: [String], from owners: [String], byTimer: Bool)
+        async throws -> EffectID
+    nonisolated(nonsending) func withdraw(_ timer: EffectID, of owners: [String]) async throws -> Bool
     nonisolated(nonsending) func read(_ keys: [String]) async throws -> [[UInt64]]
     nonisolated(nonsending) func keysOfAllShards() async throws -> [[String]]
 }

@@ -144,7 +144,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
             do {
                 switch world.random.pick(0...15) {
                 case 0...6: try await add(handle, count: world.random.pick(1...3))
-                case 7, 8: try await addLater(handle)
+                case 7: try await setTimer(handle)
+                case 8: try await leaveCalls(handle)
                 case 9...12: try await read(someKeys(), handle)
                 case 13: try await readAll(handle)
                 default: resize(handle)
@@ -180,18 +181,54 @@ private final class ShardProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func addLater(_ handle: some ChronicleHandle) async throws {
+    /// Sets a timer, and sometimes tries to cancel it. The timer must run unless that succeeds.
+    private func setTimer(_ handle: some ChronicleHandle) async throws {
+        let owners = someKeys()
+        guard let (number, timer) = try await addLater(to: someKeys(), from: owners, byTimer: true, handle) else {
+            return
+        }
+        let isCancelled = world.random.oneIn(2) ? try await handle.withdraw(timer, of: owners) : false
+        guard isAlive else { return }
+        if isCancelled { try book.noteRefused(number) } else { book.noteAccepted(number) }
+        book.count(isCancelled ? "cancelled timers" : "timers")
+    }
+
+    /// Lets one key leave two calls, which must run in their order. The second call has fewer keys, and so a shorter way.
+    private func leaveCalls(_ handle: some ChronicleHandle) async throws {
         let keys = someKeys()
-        let entry = someKeys()[0]
-        let byTimer = world.random.oneIn(2)
-        let number = book.begin(keys)
-        engine.process.note("leaves call \(number) for \(keys)")
-        guard
-            try await outcome(
-                of: number, { try await handle.addLater(number, to: keys, from: entry, byTimer: byTimer) }) != nil
-        else { return }
-        book.noteAccepted(number)
-        book.count(byTimer ? "timers" : "calls of groups")
+        let owners = someKeys()
+        var previous: UInt64?
+        for (keys, owners) in [(keys, owners), ([keys[0]], [owners[0]])] {
+            guard let (number, _) = try await addLater(to: keys, from: owners, byTimer: false, after: previous, handle)
+            else { return }
+            book.noteAccepted(number)
+            book.count("calls of groups")
+            previous = number
+        }
+    }
+
+    private func addLater(
+        to keys: [String], from owners: [String], byTimer: Bool, after previous: UInt64? = nil,
+        _ handle: some ChronicleHandle
+    ) async throws -> (number: UInt64, id: EffectID)? {
+        let number = book.begin(keys, after: previous)
+        engine.process.note("lets \(owners) leave call \(number) for \(keys)")
+        return try await outcome(of: number) {
+            (number, try await handle.addLater(number, to: keys, from: owners, byTimer: byTimer))
+        }
+    }
+
+    /// Checks that a watcher of a key gets the calls of the key's list, in their order.
+    private func watch(_ key: String, _ handle: some ChronicleHandle) async throws {
+        let calls = try await handle.read([key])[0]
+        var changes = try await handle.shards.changes(of: key, after: ChangeCursor(version: 0, index: 0))
+            .makeAsyncIterator()
+        for call in calls where isAlive {
+            guard case .change(call, _)? = try await changes.next() else {
+                throw Violation(.nothingLost, "A watcher of \(key) does not get call \(call) of \(calls) next.")
+            }
+            book.count("watched changes")
+        }
     }
 
     /// Returns the result of a step of an update; nil if it has failed, or if the node has died.
@@ -239,7 +276,9 @@ private final class ShardProgram: Program, @unchecked Sendable {
             let shards = try await handle.shards.verify()
             guard isAlive, shards.allSatisfy({ $0.heldSlots == 0 }), shards.reduce(0, { $0 + $1.slots }) == 16_384
             else { return }
-            if book.firstMissing == nil { workload.isVerified = true }
+            guard book.firstMissing == nil else { return }
+            for key in someKeys() { try await watch(key, handle) }
+            if isAlive { workload.isVerified = true }
         } catch let violation as Violation {
             if isAlive { world.report(violation) }
         } catch let error as LockstepError where isAlive {

@@ -79,10 +79,7 @@ extension Node {
     ) async throws where Replica.Sharded: ShardedHandle<Replica> {
         _ = try await Shards<Replica>.concurrently(shards) { shard in
             try await self.checkRelease(of: family.shard(shard)) { system in
-                system.nameInstance(family)
-                let actor = try make(system)
-                Shard.attach(actor, to: family, at: shard, ShardTuning())
-                return actor
+                try Shard.make(shard, of: family, ShardTuning(), in: system, make)
             }
         }
     }
@@ -161,13 +158,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
             options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { system in
-                system.nameInstance(name)
-                let actor = try make(system)
-                Shard.attach(actor, to: name, at: shard, tuning)
-                return actor
+                try Shard.make(shard, of: name, tuning, in: system, make)
             }.group
         }
-        common.allowedAtMemoryLimit = ["begin", "beginSurvey"]
+        common.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork"]
         common.execution = .inline
         common.sends = true
         let map: ShardMap.Handle
@@ -197,10 +191,14 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         var failures = 0
         while true {
             do {
-                if try await map.groupCount() == 0 { try await map.begin(shards: firstCount) }
+                if try await map.groupCount() == 0 {
+                    try await map.letKeysOwnWork()
+                    try await map.begin(shards: firstCount)
+                }
                 let summary = try await map.summary()
                 try await groups.open(first: summary.groupCount)
                 if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map, groups).verify() }
+                if summary.keysOwnWork != true { try await map.letKeysOwnWork() }
                 failures = 0
                 // After a rejoining the map may be new or restored, so the steps above have to run again.
                 _ = try await map.group.waitInThisIncarnation(timeout: .seconds(3600)) {

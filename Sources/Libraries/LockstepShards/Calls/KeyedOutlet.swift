@@ -1,23 +1,41 @@
 /// The destination of a keyed call that is left for later. Code that `@Replicated` generates encodes the call.
 public struct KeyedOutlet: Sendable {
     fileprivate let outlet: @Sendable (_ slot: Int) -> Outlet
+    /// The key of the ``KeyedActor`` that is called.
+    private let actorKey: ActorID.Key?
 
     /// Creates an outlet that sends each call to the shard that would have its first key among `shards` shards.
-    init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ name: GroupID, shards: Int) {
+    init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ id: ActorID, shards: Int) {
+        actorKey = id.key
         let shards = min(max(shards, 1), ShardMap.shardsMax)
-        outlet = { Outlet(system, type, name.shard(SlotLayout.firstOwner(of: $0, shards: shards))) }
+        outlet = { Outlet(system, type, id.group.shard(SlotLayout.firstOwner(of: $0, shards: shards))) }
     }
 
     /// Leaves the call of a method, by its number in the actor's schema.
     public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void)
         -> EffectID
     {
+        let keys = actorKey.map { keys.adding(KeyPosition(rawValue: $0.position)) } ?? keys
+        return outlet(keys.firstSlot).leave(keys, method) { call in
+            if let actorKey { call.add(encodedBytes: actorKey.bytes) }
+            try arguments(&call)
+        }
+    }
+}
+
+extension Outlet {
+    /// Leaves the call of a method that names keys.
+    public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void)
+        -> EffectID
+    {
         do {
             try keys.check()
         } catch {
-            return outlet(0).fail(error)
+            return fail(error)
         }
-        return outlet(keys.firstSlot).leave(method, arguments)
+        var outlet = self
+        outlet.keys = keys.sorted
+        return outlet.leave(method, arguments)
     }
 }
 
@@ -31,7 +49,7 @@ public protocol DeferredKeyedCalls: Sendable {
 extension ReplicatedActor {
     /// Leaves a call of a sharded actor. It runs once, in the shard of its keys.
     ///
-    /// This group's calls for one key run in their order, except while that key moves to another shard. If the call throws,
+    /// The calls of a keyed method for one key run in their order. So do those of a group, except while that key moves. If the call throws,
     /// `effectFailed` is called here; a `ResultAware` actor also gets the result. Only an update may leave a call.
     ///
     /// - Parameters:
@@ -42,12 +60,12 @@ extension ReplicatedActor {
     public func call<Target: ReplicatedActor>(_ type: Target.Type, _ name: GroupID, shards: Int)
         -> Target.Sharded.Deferred
     where Target.Sharded: ShardedHandle<Target> {
-        Target.Sharded.Deferred(KeyedOutlet(actorSystem, type, name, shards: shards))
+        Target.Sharded.Deferred(KeyedOutlet(actorSystem, type, ActorID(name), shards: shards))
     }
 
     /// Leaves a call of the sharded actor that a reference names. The call goes to the first shard, which passes it on.
     public func call<Target: ReplicatedActor>(_ reference: Target) -> Target.Sharded.Deferred
     where Target.Sharded: ShardedHandle<Target> {
-        call(Target.self, reference.id.group, shards: 1)
+        Target.Sharded.Deferred(KeyedOutlet(actorSystem, Target.self, reference.id, shards: 1))
     }
 }

@@ -33,6 +33,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     }
 
     let actorSystem: LockstepSystem
+    let watchers = ChangeWatchers()
     let referenceScope: ReferenceScope
     private let openShard: Open
     private let openMap: @Sendable () async throws -> ShardMap.Handle
@@ -47,6 +48,9 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         self.openMap = openMap
         openShard = open
     }
+
+    /// True once this member has left its cluster for good.
+    var hasLeft: Bool { map.withLock(\.group).hasLeft }
 
     /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.
     nonisolated(nonsending) func withGroup<Value>(

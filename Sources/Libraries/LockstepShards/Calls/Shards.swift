@@ -210,11 +210,19 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func queryAll<Result: Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Result] {
-        let call = try EncodedCall(method, arguments)
+        try await queryAll(EncodedCall(method, arguments), in: Slot.all)
+    }
+
+    /// Runs a query without keys over some slots.
+    nonisolated(nonsending) func queryAll<Result: Sendable>(_ call: EncodedCall, in slots: Range<Int>) async throws
+        -> [Result]
+    {
         let start = now()
         let deadline = now().deadline(after: timeout)
         let summary = try await groups.withControl(within: timeout) { try await $0.summary() }
-        var wanted = summary.layout.slotsByShard
+        var wanted = summary.layout.slotsByShard.mapValues { $0.intersection(RangeSet(slots)) }.filter {
+            !$0.value.isEmpty
+        }
         var results = [Result]()
         while true {
             let questions = wanted.sorted { $0.key < $1.key }

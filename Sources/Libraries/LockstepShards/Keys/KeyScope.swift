@@ -25,8 +25,22 @@ final class KeyScope {
     @exclusivity(unchecked) private var reach = Reach.named
     /// The further keys of a call that names more than ``searchedKeysMax`` keys; otherwise nil.
     @exclusivity(unchecked) private var many: Set<UInt64>?
-    /// The first access that was refused, in words.
-    @exclusivity(unchecked) private var violation: String?
+    /// The error of the first step that was refused.
+    @exclusivity(unchecked) private var failure: (any Error)?
+    /// The key of a running `withOwner`.
+    var owner: UInt64?
+    /// True if a method that fails is undone.
+    var rollsBack = false
+
+    /// True while a method runs in this scope.
+    var isActive: Bool { Self.ofThisThread === self }
+
+    /// The keys to which the work of the running code belongs; nil if it belongs to the shard.
+    var owners: [UInt64]? {
+        if let owner { return [owner] }
+        guard isActive, case .named = reach, keys.first != nil else { return nil }
+        return keys.sorted
+    }
 
     /// Restricts this thread to some keys until ``end()``.
     @usableFromInline
@@ -40,11 +54,18 @@ final class KeyScope {
     @usableFromInline
     func end() throws {
         pthread_setspecific(Self.current, nil)
-        guard let violation = violation.take() else { return }
-        throw LockstepError(
+        if let failure = failure.take() { throw failure }
+    }
+
+    /// Lets the running method fail when it ends.
+    func fail(_ error: @autoclosure () -> LockstepError) { if failure == nil { failure = error() } }
+
+    private func keyNotNamed(_ violation: String) -> LockstepError {
+        let consequence = rollsBack ? "so the method was undone" : "which did nothing; its other changes remain"
+        return LockstepError(
             .keyNotNamed,
             """
-            The method \(violation), which did nothing; its other changes remain. Pass each key as an argument, and name that \
+            The method \(violation), \(consequence). Pass each key as an argument, and name that \
             parameter in `@Keyed(by:)`. Only a query without keys may read a whole map.
             """)
     }
@@ -100,8 +121,7 @@ final class KeyScope {
     static func permits(_ digest: UInt64?, name: () -> String) -> Bool? {
         guard let scope = ofThisThread else { return nil }
         if let digest, scope.permits(digest) { return true }
-        scope.violation =
-            scope.violation ?? "has used the key \(name().prefix(ShardLog.quotedKeyLength)) without naming it"
+        scope.fail(scope.keyNotNamed("has used the key \(name().prefix(ShardLog.quotedKeyLength)) without naming it"))
         return false
     }
 
@@ -109,7 +129,7 @@ final class KeyScope {
     @usableFromInline
     static func permitsAll() -> Bool {
         guard let scope = ofThisThread, case .named = scope.reach else { return true }
-        scope.violation = scope.violation ?? "has counted or visited all entries of a `KeyedMap`"
+        scope.fail(scope.keyNotNamed("has counted or visited all entries of a `KeyedMap`"))
         return false
     }
 }

@@ -41,6 +41,8 @@ public struct KeyedMapVisit {
     @usableFromInline var bytesLeft = Int.max
     /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
     @usableFromInline var entriesByMap: [String: Int]?
+    /// True if the work chooses the entries of some keys, instead of whole slots.
+    private(set) var isOfLoan = false
     /// The entries that are added after the work.
     var additions: [MapEntries] = []
     /// The log that ``Work/protect`` gives to each map.
@@ -75,6 +77,7 @@ public struct KeyedMapVisit {
 
     init(_ work: Work, keys: [UInt64], adding additions: [MapEntries] = []) {
         self.init(work, keys.map { $0...$0 }, adding: additions)
+        isOfLoan = true
     }
 
     init(_ work: Work, slots: some Sequence<Range<Int>>) { self.init(work, slots.map(Slot.digests)) }

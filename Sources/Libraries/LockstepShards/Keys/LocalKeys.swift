@@ -35,11 +35,15 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
     /// `body` may also count and visit the entries of a ``KeyedMap``. It must then pass over the entries that ``LocalKeys`` does not
     /// contain, because another shard may have newer values for them.
     ///
+    /// The timers, calls and changes that `body` leaves belong to the shard, unless `withOwner` gives them to a key.
+    ///
     /// - Throws: `keyNotNamed` if `body` has used a key that the shard does not have; otherwise the error of `body`.
     public func withLocalKeys<Value>(_ body: (LocalKeys) throws -> Value) throws -> Value {
         let shard = Sharded.shardOf(self)
         try shard.checkRunning()
         let local = LocalKeys(shard: shard, containsAll: shard.hasAllSlots)
+        // A handler without keys has no method around it that would commit its work.
+        defer { if shard.hasStagedWork, !shard.scope.isActive { shard.commitStagedWork(in: self) } }
         return try shard.scope.widen(to: local.containsAll ? .all : .slots(of: shard)) { try body(local) }
     }
 

@@ -9,6 +9,12 @@ public struct NamedKeys: Sendable {
     /// Creates an empty list.
     @inlinable public init() {}
 
+    /// Creates the list of the keys with some digests.
+    init(_ digests: [UInt64]) {
+        first = digests.first
+        others = Array(digests.dropFirst())
+    }
+
     /// Returns the list with one more key.
     @inlinable
     public consuming func adding(_ key: some ShardKey) -> NamedKeys {

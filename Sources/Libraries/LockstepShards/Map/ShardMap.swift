@@ -1,7 +1,7 @@
 /// The owners of all slots of a sharded actor. Its group has the name of the family, and a replica on every member.
 ///
 /// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
-@Replicated
+@Lockstep.Replicated  // In this module, the macro for actors by key hides the plain macro.
 distributed actor ShardMap {
     /// The most shards of one actor. Each shard is a group with rings of its own, and still has 16 slots.
     static let shardsMax = 1024
@@ -21,6 +21,8 @@ distributed actor ShardMap {
         var isChecked = false
         /// The reason why the shards have stopped.
         var halt: String?
+        /// See ``Shard/State/keysOwnWork``.
+        var keysOwnWork: Bool?
     }
 
     private struct Survey: Codable, Sendable {
@@ -67,6 +69,12 @@ distributed actor ShardMap {
         try beginEpoch()
     }
 
+    /// Lets timers, calls and changes belong to their keys from now on, also in shards that version 0.1.0 has created.
+    distributed func letKeysOwnWork() throws {
+        guard exchange(&state.keysOwnWork, with: true) == nil else { return }
+        for shard in sent.indices { try send(.notice, to: shard) }
+    }
+
     @Query
     distributed func summary() -> Summary {
         var summary = state
@@ -95,7 +103,9 @@ distributed actor ShardMap {
 
     private func send(_ content: ShardMessage.Content, to shard: Int) throws {
         sent[shard] += 1
-        let message = ShardMessage(from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content)
+        let message = ShardMessage(
+            from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content,
+            keysOwnWork: state.keysOwnWork)
         try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.group.shard(shard))
     }
 

@@ -2,8 +2,9 @@
 public struct KeyedMapList: Sendable {
     /// The migrations of each map, the oldest first, by the map's present name.
     private var migrations: [String: [any KeyedMigration]] = [:]
-    /// The present name for each name that a map has ever had.
-    private(set) var presentNames: [String: String] = [:]
+    /// The present name for each name that a map has ever had. The runtime's own tables keep their names.
+    private(set) var presentNames = Dictionary(
+        uniqueKeysWithValues: KeyTableName.allCases.map { ($0.rawValue, $0.rawValue) })
     /// The lowest level of a release that can read the entries that this release sends.
     private(set) var leastReaderLevel = 1
 

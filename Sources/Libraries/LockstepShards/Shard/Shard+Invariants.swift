@@ -10,10 +10,11 @@ extension Shard {
     ///
     /// Only tests and simulations call this. A released shard that trapped here would end all of its replicas at once.
     func checkInvariants() throws(InvariantViolation) {
-        try require(mode == .delivery && borrowed.isEmpty, "a transaction or a query has not ended")
+        try require(mode == .delivery && borrowed.isEmpty && staged.isEmpty, "a transaction or a query has not ended")
         try checkEpoch()
         for (slot, hold) in state.holds { try checkHold(hold, of: slot) }
         try checkMoves()
+        try require(work.timers.alarms.count <= work.timers.table.count, "an alarm has outlived its timer")
         if let newest = outcomes.last?.key {
             try require(newest <= state.lastTicket, "ticket \(newest) has an outcome, and was never issued")
         }
@@ -23,7 +24,7 @@ extension Shard {
         if state.epoch == 0 {
             try require(state.holds.isEmpty && state.orders.isEmpty, "slots are held or moving before the first epoch")
         } else {
-            try require(state.earlyCalls.isEmpty, "calls still wait for the first epoch")
+            try require(state.earlyCalls.isEmpty || state.halt != nil, "calls still wait for the first epoch")
         }
         for message in state.earlyMessages {
             try require(message.epoch > state.epoch, "a message waits for epoch \(message.epoch), which has begun")
@@ -77,7 +78,9 @@ extension ShardUpdate {
             try shard.checkInvariants()
             // Before its first epoch, each shard has all the entries with which its actor begins.
             guard shard.state.epoch > 0 else { return }
-            let strays = countEntries().inOtherSlots
+            let strays =
+                countEntries().inOtherSlots
+                + RangeSet(Slot.all).subtracting(presentSlots).ranges.map(shard.work.count).reduce(0, +)
             try shard.require(strays == 0, "\(strays) entries are in the slots of other shards")
         } catch {
             report(error)

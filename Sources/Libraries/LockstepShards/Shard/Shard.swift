@@ -13,7 +13,7 @@ public final class Shard {
         /// epoch began.
         var pointers = SlotLayout(shards: 1)
         var holds: [Int: SlotHold] = [:]
-        /// The calls that have come before the first epoch.
+        /// The calls that have come before the first epoch, and the outcomes that have come while the shard was stopped.
         var earlyCalls: [CrossShardTransaction] = []
         /// The messages that have come before their epoch.
         var earlyMessages: [ShardMessage] = []
@@ -39,12 +39,16 @@ public final class Shard {
         var conflicting: [MapEntries] = []
         /// The reason why the shard runs no call.
         var halt: String?
+        /// True once timers, calls and changes belong to their keys. The logs of version 0.1.0 must be replayed without that, as they
+        /// have happened.
+        var keysOwnWork: Bool?
     }
 
     /// The state of a shard that was read from a snapshot.
     public struct Saved {
         fileprivate let state: State
         fileprivate let outcomes: ReplicatedSortedMap<Int64, KeptOutcome>
+        fileprivate let work: KeyWork
     }
 
     /// The reason why the actor's methods are running.
@@ -73,13 +77,21 @@ public final class Shard {
     /// The loans of the transaction whose method is running.
     @exclusivity(unchecked) var borrowed: [Loan] = []
     @usableFromInline let scope = KeyScope()
+    var work = KeyWork()
+    @exclusivity(unchecked) var staged = StagedWork()
+    /// The actors of a ``KeyedActor``; nil for an actor with keyed maps.
+    var actors: (any RunningActors)? { didSet { scope.rollsBack = true } }
 
     /// Creates the state of an actor that has all slots.
     public init() {}
 
-    /// Makes a new instance of an actor one shard of several.
-    static func attach<Actor: ReplicatedActor>(_ actor: Actor, to family: GroupID, at index: Int, _ tuning: ShardTuning)
-    where Actor.Sharded: ShardedHandle<Actor> {
+    /// Makes an instance of an actor that is one shard of several.
+    static func make<Actor: ReplicatedActor>(
+        _ index: Int, of family: GroupID, _ tuning: ShardTuning, in system: LockstepSystem,
+        _ make: (LockstepSystem) throws -> Actor
+    ) throws -> Actor where Actor.Sharded: ShardedHandle<Actor> {
+        system.nameInstance(family)
+        let actor = try make(system)
         // The compiler would add a check of the executor to a closure.
         func attach(_ actor: isolated Actor) {
             let shard = Actor.Sharded.shardOf(actor)
@@ -88,9 +100,12 @@ public final class Shard {
             shard.keyedMaps = Actor.Sharded.keyedMaps
             shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
             actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))
+            actor.actorSystem.effectOwner = shard
             shard.update(of: actor)?.protectMaps()
         }
         actor.inIsolationOfItsMaker(attach)
+        try (actor as? any KeyedActor)?.attachActors { try make(system) }
+        return actor
     }
 
     func owns(_ slot: Int) -> Bool { state.pointers[slot] == place?.index }
@@ -120,7 +135,7 @@ public final class Shard {
         do {
             if try mayRun(keys, isQuery: isQuery) { return true }
             let update = update(of: actor)
-            defer { update?.reportViolatedInvariant() }
+            defer { update?.endStep() }
             call.fail(try update?.accept(call.call, keys.sorted) ?? Redirection.busy)
         } catch {
             call.fail(error)
@@ -161,17 +176,48 @@ public final class Shard {
     ///
     /// - Throws: `keyNotNamed` if the method has used another key; otherwise the method's error.
     @inlinable
-    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value {
-        try scope.run(keys, method)
+    public func run<Actor: ReplicatedActor, Value>(
+        _ keys: NamedKeys, in actor: isolated Actor, _ method: () throws -> Value
+    )
+        throws -> Value where Actor.Sharded: ShardedHandle<Actor>
+    {
+        defer { if hasStagedWork { commitStagedWork(in: actor) } }
+        return try scope.run(keys, method)
+    }
+
+    @usableFromInline var hasStagedWork: Bool { !staged.isEmpty }
+
+    /// Lets the work of a method that has ended take effect, unless its transaction will be undone.
+    @usableFromInline
+    func commitStagedWork<Actor: ReplicatedActor>(in actor: isolated Actor) where Actor.Sharded: ShardedHandle<Actor> {
+        let work = exchange(&staged, with: StagedWork())
+        guard actor.canReturnBorrowedEntries() else { return }
+        do {
+            try update(of: actor)?.commit(work)
+        } catch {
+            _ = actor.actorSystem.noteLeaveFailure(error)
+        }
+    }
+
+    /// Runs the handler for an outcome, with the keys that have left its call.
+    private func runHandler<Actor: ReplicatedActor>(for settlement: Settlement, in actor: isolated Actor) throws
+    where Actor.Sharded: ShardedHandle<Actor> {
+        let sender = settlement.sender
+        guard let actors, let key = sender.actorKey else {
+            return try run(NamedKeys(sender.keys), in: actor) { actor.handle(settlement.outcome, of: sender.id) }
+        }
+        try actors.runHandler(for: settlement, ofKey: key, on: actor)
     }
 
     /// Runs a call of a method that the actor itself does not have.
     public func deliver<Actor: ReplicatedActor>(_ call: inout Delivery, in actor: isolated Actor)
     where Actor.Sharded: ShardedHandle<Actor> {
-        guard let method = ShardMethod(number: call.method), mode == .delivery, let update = update(of: actor) else {
+        guard let method = ShardMethod(number: call.method), mode == .delivery || method.mayBeNested,
+            let update = update(of: actor)
+        else {
             return call.rejectUnknownMethod()
         }
-        defer { if !method.isQuery { update.reportViolatedInvariant() } }
+        defer { if !method.isQuery { update.endStep() } }
         do {
             let result = try update.run(method, try call.argument() as [UInt8])
             if let result { call.reply { result } } else { call.reply {} }
@@ -188,6 +234,7 @@ public final class Shard {
         guard let (family, index) = place else { return nil }
         return ShardUpdate(
             shard: self, family: family, index: index, system: actor.actorSystem, runCall: { actor.run($0) },
+            runHandler: { try self.runHandler(for: $0, in: actor) },
             visitMaps: { Actor.Sharded.visitMaps(actor, &$0) })
     }
 
@@ -212,12 +259,14 @@ public final class Shard {
     public func hashState(into hasher: inout StateHasher) {
         hasher.combine(state, named: Self.stateName)
         hasher.combine(outcomes, named: Self.outcomesName)
+        work.visitState(with: &hasher)
     }
 
     /// Adds the shard's state to a snapshot of its actor.
     public func writeState(to writer: inout StateWriter) {
         writer.write(state, named: Self.stateName)
         writer.write(outcomes, named: Self.outcomesName)
+        work.visitState(with: &writer)
     }
 
     /// Migrates the keyed maps of a snapshot, and keeps the actor's other migrations from writing the maps of a shard.
@@ -229,7 +278,12 @@ public final class Shard {
     /// Reads the shard's state from a snapshot, and changes nothing yet.
     public func readState(from reader: StateReader) throws -> Saved {
         let state = try reader.read(Self.stateName, or: self.state)
+        let outcomes = try reader.read(Self.outcomesName, or: self.outcomes)
+        var reader = reader
+        var work = KeyWork()
+        try work.visitState(with: &reader)
         if let check = reader.callCheck {
+            try work.checkCalls(check)
             let waiting: [CrossShardTransaction] = state.holds.values.flatMap(\.queue)
             let messages = state.earlyMessages + (state.awaitingLevel ?? [])
             for transaction in waiting + state.earlyCalls + messages.flatMap(\.transactions) {
@@ -237,7 +291,7 @@ public final class Shard {
                     transaction.call.method, transaction.call.arguments, of: "a call that waits in a shard")
             }
         }
-        return Saved(state: state, outcomes: try reader.read(Self.outcomesName, or: outcomes))
+        return Saved(state: state, outcomes: outcomes, work: work)
     }
 
     /// Takes the state that was read, after the actor has taken its own.
@@ -245,6 +299,7 @@ public final class Shard {
     where Actor.Sharded: ShardedHandle<Actor> {
         state = saved.state
         outcomes = saved.outcomes
+        work = saved.work
         update(of: actor)?.protectMaps()
     }
 }

@@ -24,4 +24,10 @@ package enum ShardBug: String, CaseIterable, Sendable {
     case newFormEarly = "new-form-early"
     /// Each replica removes the entries of its own part, whichever replica's part is sent.
     case ownParts = "own-parts"
+    /// The timers of a key stay in the shard in which they were set.
+    case timersStay = "timers-stay"
+    /// A key's call does not wait for the calls that the key has left in other shards.
+    case lastCallStays = "last-call-stays"
+    /// The changes of a borrowed key do not return with its loan.
+    case changesStay = "changes-stay"
 }

@@ -9,6 +9,7 @@ struct CrossShardTransaction: Codable, Sendable {
     /// The receiver of the outcome.
     @Wire
     enum Caller: Codable, Sendable {
+        /// A timer, or the outcome of a call on its way to a handler. An error is only logged.
         case timer
         /// A task, which asks the shard that has accepted its call for the outcome.
         case ticket(shard: Int, number: Int64)
@@ -22,6 +23,10 @@ struct CrossShardTransaction: Codable, Sendable {
     var borrowed: [Loan] = []
     /// The total size of the borrowed entries.
     var borrowedBytes: Unhashed<Int> = Unhashed(0)
+    /// The client and the member that have made the call; nil for a timer or a handler.
+    var context: Unhashed<CallerContext>?
+    /// The shard in which the transaction must run; nil for any shard.
+    var home: Int?
 }
 
 /// The entries of some keys in one slot.
@@ -29,6 +34,8 @@ struct CrossShardTransaction: Codable, Sendable {
 struct Loan: Codable, Sendable {
     let keys: [UInt64]
     var entries: Unhashed<[MapEntries]>
+    /// The changes that the transaction has published for these keys.
+    var changes: [KeptChange]?
 
     var slot: Int { Slot.of(digest: keys[0]) }
 }
@@ -86,6 +93,8 @@ struct MovePart: Codable, Sendable {
     var isLast = false
     /// The receipt that the target sends back. Nil in the moves of version 0.1.0.
     var receipt: PartReceipt?
+    /// The source's ``KeyChangeLog/Counters/forgotten``.
+    var forgottenChange: UInt64?
 }
 
 /// The extent of a part, and of the part after it.
@@ -124,6 +133,12 @@ struct ShardMessage: Codable, Sendable {
         case move(MoveOrder)
         case survey(Int)
         case halt(reason: String)
+        /// Asks for a `release` of the sender's call `follower`, once a call of the receiver has run.
+        case follow(call: UInt64, follower: UInt64)
+        /// Ends one wait of a call of the receiver.
+        case release(call: UInt64)
+        /// Only carries ``ShardMessage/keysOwnWork``.
+        case notice
     }
 
     let from: Int
@@ -134,6 +149,8 @@ struct ShardMessage: Codable, Sendable {
     let content: Content
     /// The level that the receiver's group needs to understand the content; nil for any level.
     var level: Int?
+    /// The sender's ``Shard/State/keysOwnWork``, which the receiver adopts.
+    var keysOwnWork: Bool?
 
     /// The lent and the moved entries that travel in the message.
     var entries: [MapEntries] {
@@ -194,9 +211,23 @@ enum ShardMethod: String, CaseIterable {
     case ask = "lockstep.ask(_:)"
     /// Returns a ``MoveCheck`` for a range of slots.
     case checkMove = "lockstep.checkMove(_:)"
+    /// Lets the timers of keys begin to fire that are due.
+    case wake = "lockstep.wake(_:)"
+    /// Runs the timer that a ``Firing`` names, as a transaction.
+    case fire = "lockstep.fire(_:)"
+    /// Brings a ``Settlement`` to its keys, as a transaction.
+    case settle = "lockstep.settle(_:)"
+    /// Answers a ``ChangeQuery``.
+    case changes = "lockstep.changes(_:)"
+    /// Returns the ``ChangeNews`` after a sequence number.
+    case news = "lockstep.news(_:)"
+    /// Returns the keys of the actors that a ``SlotQuery`` sees.
+    case actorKeys = "lockstep.actorKeys(_:)"
+    /// Returns the number of the actors that a ``SlotQuery`` sees.
+    case actorCount = "lockstep.actorCount(_:)"
 
     /// The methods that no task calls, and without which other shards would wait for ever.
-    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry]
+    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle]
 
     private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
 
@@ -207,7 +238,15 @@ enum ShardMethod: String, CaseIterable {
 
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
-    var isQuery: Bool { self == .outcomes || self == .ask || self == .checkMove }
+    var isQuery: Bool { [.outcomes, .ask, .checkMove, .changes, .news, .actorKeys, .actorCount].contains(self) }
+
+    /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.
+    var mayBeNested: Bool { isQuery && self != .ask }
+
+    /// Decodes the argument of a call that ``call(_:)`` has made.
+    static func argument<Argument: Decodable>(of call: EncodedCall) throws -> Argument {
+        try WireReader.value(in: WireReader.value(in: call.arguments) as [UInt8])
+    }
 
     /// Returns a call of the method.
     func call(_ argument: some Encodable) throws -> EncodedCall {

@@ -105,6 +105,7 @@ extension ShardUpdate {
         work = visit(work)
         part.entries = try outgoing(work.copied)
         part.isLast = work.isComplete
+        part.forgottenChange = shard.work.changes.counters.forgotten
         if usesReceipts(order) {
             let counts = Dictionary(zip(part.entries.map(\.name), work.copiedCounts), uniquingKeysWith: +)
             part.receipt = PartReceipt(entryCounts: counts, isLast: part.isLast, nextSlots: nextSlots)
@@ -154,6 +155,7 @@ extension ShardUpdate {
             }
         }
         visit(KeyedMapVisit(.count, adding: part.entries))
+        shard.work.changes.noteForgotten(upTo: part.forgottenChange ?? 0)
         guard part.isLast, !shard.state.holds.isEmpty else { return }
         let held = part.slots.filter { shard.state.holds[$0] != nil }
         for slot in held { shard.state.holds[slot]?.isArriving = false }

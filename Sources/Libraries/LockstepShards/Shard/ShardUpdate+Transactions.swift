@@ -32,7 +32,8 @@ extension ShardUpdate {
             caller = .ticket(shard: index, number: ticket)
         }
         let isReversed = injectedBug == .anyOrder && system.context.version.isMultiple(of: 2)
-        let transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
+        var transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
+        transaction.context = Unhashed(system.context.callerContext)
         if shard.state.epoch > 0 {
             try carry(transaction)
         } else {
@@ -78,7 +79,9 @@ extension ShardUpdate {
         _ transaction: consuming CrossShardTransaction, hasTurnAt turn: Int?, _ released: inout Deque<Int>
     ) throws {
         func isFree(_ key: UInt64) -> Bool { Slot.of(digest: key) == turn || shard.isFree(Slot.of(digest: key)) }
-        while !transaction.keys.allSatisfy(isFree) {
+        let home = transaction.home ?? index
+        while home != index || !transaction.keys.allSatisfy(isFree) {
+            guard !transaction.keys.isEmpty else { return try send(.visit(transaction), to: home) }
             let slot = Slot.of(digest: transaction.keys[0])
             guard isFree(transaction.keys[0]) else {
                 guard shard.owns(slot) else { return try send(.visit(transaction), to: shard.state.pointers[slot]) }
@@ -114,7 +117,9 @@ extension ShardUpdate {
 
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
     private func run(_ transaction: inout CrossShardTransaction) -> EncodedOutcome {
-        if let error = system.skipError { return EncodedOutcome(.failure(error)) }
+        let context = system.context
+        if shard.state.keysOwnWork == true { system.context.assume(transaction.context?.value) }
+        defer { system.context.restoreCaller(of: context) }
         // A full outbox must not refuse a timer that has waited for its keys.
         let origin = system.origin
         if case .timer = transaction.caller { system.origin = .timer }
@@ -128,7 +133,8 @@ extension ShardUpdate {
         let own = transaction.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries.value)) }
         let isComplete = own.allSatisfy(\.unreadable.isEmpty)
         shard.mode = .transaction
-        let outcome = isComplete ? runCall(transaction.call) : Self.notDecoded
+        let outcome = isComplete ? commit(transaction.call) : Self.notDecoded
+        transaction.borrowed = shard.borrowed
         shard.mode = .delivery
         for (place, former) in own.enumerated() {
             let keys = transaction.borrowed[place].keys
@@ -153,6 +159,26 @@ extension ShardUpdate {
         return Self.notEncoded(failure, hasRun: true)
     }
 
+    /// Runs the call of a transaction that has all its keys.
+    private func commit(_ call: EncodedCall) -> EncodedOutcome {
+        do {
+            switch ShardMethod(number: call.method) {
+            case .fire: return commit(try ShardMethod.argument(of: call) as Firing)
+            case .settle:
+                try commit(ShardMethod.argument(of: call) as Settlement)
+                return .result([])
+            default: return runUnlessSkipped(call)
+            }
+        } catch {
+            return EncodedOutcome(.failure(error as? LockstepError ?? LockstepError(.decodingFailed, "\(error)")))
+        }
+    }
+
+    /// Runs a method of the actor, unless an operator has skipped this update.
+    func runUnlessSkipped(_ call: EncodedCall) -> EncodedOutcome {
+        system.skipError.map { EncodedOutcome(.failure($0)) } ?? runCall(call)
+    }
+
     /// Sends a transaction's loans back to their slots, and its outcome to its caller.
     private func finish(
         _ transaction: CrossShardTransaction, with outcome: EncodedOutcome, _ released: inout Deque<Int>
@@ -170,7 +196,11 @@ extension ShardUpdate {
         case .ticket(index, let ticket): keep(outcome, of: ticket)
         case .ticket(let shard, let ticket): try send(.outcome(ticket: ticket, outcome, companion), to: shard)
         case .group(let address): try system.complete(address, with: outcome)
-        case .timer: system.noteTimer(outcome)
+        case .timer:
+            system.noteTimer(outcome)
+            if case .failed = outcome, let removal = try removal(afterFailureOf: transaction) {
+                try advance(removal, hasTurnAt: nil, &released)
+            }
         }
     }
 
@@ -187,6 +217,7 @@ extension ShardUpdate {
             return
         }
         visit(KeyedMapVisit(.remove, keys: loan.keys, adding: loan.entries.value))
+        for change in loan.changes ?? [] { shard.work.changes.append(change) }
         shard.state.holds[slot]?.isLent = false
         released.append(slot)
     }

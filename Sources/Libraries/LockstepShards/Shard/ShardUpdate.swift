@@ -12,6 +12,7 @@ struct ShardUpdate {
     let index: Int
     let system: LockstepSystem
     let runCall: (EncodedCall) -> EncodedOutcome
+    let runHandler: (Settlement) throws -> Void
     let visitMaps: (inout KeyedMapVisit) -> Void
 
     var injectedBug: ShardBug? { shard.tuning.injectedBug }
@@ -21,6 +22,7 @@ struct ShardUpdate {
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
         upgradeAdditions(of: &work)
         visitMaps(&work)
+        shard.work.join(&work, injectedBug: injectedBug)
         for entries in work.unreadable {
             shard.state.unreadable.append(entries)
             shard.log?.error(
@@ -29,6 +31,16 @@ struct ShardUpdate {
         }
         if !work.conflicting.isEmpty { shard.state.conflicting += work.conflicting }
         return work
+    }
+
+    /// Ends a step of the protocol, in which timers may have arrived.
+    func endStep() {
+        do {
+            try planWakeUp()
+        } catch {
+            shard.log?.error("the timers of keys cannot be planned", because: "\(error)")
+        }
+        reportViolatedInvariant()
     }
 
     /// Lets only keyed methods change the maps.
@@ -54,7 +66,14 @@ struct ShardUpdate {
             for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
         case .outcomes: return try WireWriter.bytes(of: knownOutcomes(of: WireReader.value(in: argument)))
         case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
-        case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument)))
+        case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
+        case .wake: try wake()
+        case .fire: try begin(WireReader.value(in: argument) as Firing)
+        case .settle: try begin(WireReader.value(in: argument) as Settlement)
+        case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))
+        case .news: return try WireWriter.bytes(of: news(after: WireReader.value(in: argument)))
+        case .actorKeys: return try shard.actors?.encodedKeys()
+        case .actorCount: return try WireWriter.bytes(of: visit(KeyedMapVisit(.count)).total)
         }
         return nil
     }
@@ -65,6 +84,7 @@ struct ShardUpdate {
         let sequence = shard.state.sent[target, default: 0] + 1
         var message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
         message.level = level(of: message)
+        message.keysOwnWork = shard.state.keysOwnWork
         try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
         shard.state.sent[target] = sequence
     }
@@ -73,6 +93,7 @@ struct ShardUpdate {
     var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
 
     func receive(_ message: ShardMessage) throws {
+        if message.keysOwnWork == true { shard.state.keysOwnWork = true }
         if case .begin(let layout) = message.content, message.epoch > shard.state.epoch {
             return try begin(message.epoch, layout)
         }
@@ -99,7 +120,7 @@ struct ShardUpdate {
             // Stopped shards may never answer, so an open survey gets its report now.
             shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
             try notePong(of: shard.state.survey)
-        case _ where shard.state.halt != nil, .begin: break
+        case _ where shard.state.halt != nil, .begin, .notice: break
         case .visit(let transaction): try carry(transaction)
         case .back(let loan): try takeBack(loan)
         case .outcome(let ticket, let outcome, let loan):
@@ -109,6 +130,9 @@ struct ShardUpdate {
         case .receipt: try noteReceipt()
         case .received(let receipt): try follow(receipt)
         case .move(let order): try begin(order)
+        case .follow(let call, let follower):
+            try add(follower: KeyCalls.Name(shard: message.from, number: follower), to: call)
+        case .release(let call): try release([KeyCalls.Name(shard: index, number: call)])
         }
     }
 
@@ -119,8 +143,11 @@ struct ShardUpdate {
         let former = shard.state
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
-            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting)
+            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting,
+            keysOwnWork: former.keysOwnWork)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
+        shard.work.timers.renewAlarms()
+        try releaseAllCalls()
         for transaction in former.earlyCalls { try carry(transaction) }
         for message in former.earlyMessages { try receive(message) }
     }
@@ -213,11 +240,14 @@ struct ShardUpdate {
         if shard.state.pongsAwaited == 0 { try sendReport(on: survey) }
     }
 
-    /// Returns the number of all entries, and of the entries in slots that this shard neither owns nor still sends.
+    /// The slots that this shard owns or still sends.
+    var presentSlots: RangeSet<Int> {
+        shard.state.pointers.slots(of: index).union(RangeSet(shard.state.leaving ?? 0..<0))
+    }
+
+    /// Returns the number of all entries, and of the entries outside of ``presentSlots``.
     func countEntries() -> (total: Int, inOtherSlots: Int) {
-        var present = shard.state.pointers.slots(of: index)
-        if let leaving = shard.state.leaving { present.insert(contentsOf: leaving) }
-        let counted = visit(KeyedMapVisit(.count, slots: present.ranges))
+        let counted = visit(KeyedMapVisit(.count, slots: presentSlots.ranges))
         return (counted.total, counted.total - counted.count)
     }
 

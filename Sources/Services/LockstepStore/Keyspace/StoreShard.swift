@@ -89,9 +89,10 @@ distributed actor StoreShard: ResultAware {
     private func sendMessages(of response: inout Response, to publisher: Publisher) {
         let delivery = Publisher.Delivery(
             ticket: publisher.ticket, messages: response.notices?.filter(\.isMessage) ?? [])
-        // If the outbox is full, the messages stay in the response, and the node publishes them itself.
-        guard !delivery.messages.isEmpty, (try? checkingLimits({ call(publisher.receiver, with: delivery) })) != nil
-        else { return }
+        guard !delivery.messages.isEmpty else { return }
+        // The messages belong to no key. If the outbox is full, they stay in the response, and the node publishes them itself.
+        let sent = try? withLocalKeys { _ in try checkingLimits { call(publisher.receiver, with: delivery) } }
+        guard sent != nil else { return }
         response.notices?.removeAll(where: \.isMessage)
         response.hasPublished = true
     }

@@ -5,8 +5,8 @@ import LockstepShards
 distributed actor KeyedMapBehindHandler {
     var balances = KeyedMap<String, Int>()
 
-    func effectFailed(_ failure: EffectFailure) { undo(failure.reason) }
-    // expected-error @-1 {{'effectFailed(_:)' has no keys, so it cannot use a 'KeyedMap' through 'undo'; call a keyed method with 'after(.zero)'}}
+    func sessionEnded(_ session: SessionKey) { undo(session.description) }
+    // expected-error @-1 {{'sessionEnded(_:)' has no keys, so it cannot use a 'KeyedMap' through 'undo'; call a keyed method with 'after(.zero)'}}
 
     private func undo(_ account: String) { self.clear(account) }
 

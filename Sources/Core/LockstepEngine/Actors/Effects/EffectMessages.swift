@@ -34,7 +34,7 @@ extension CallArguments {
             id: EffectID(group: group, place: first.place), incarnation: first.incarnation,
             later: later.isEmpty
                 ? nil : later.flatMap { [$0.place.version - first.place.version, UInt64($0.place.index)] },
-            wantsResults: wantsResults ? true : nil)
+            wantsResults: wantsResults || calls.contains { $0.isOfKeys == true } ? true : nil)
         var message = CallArguments()
         try message.begin(
             .forwarded, later.isEmpty ? first.call.method : RuntimeMethod.batch, origin: origin,

@@ -29,6 +29,8 @@ struct Outbox {
         /// its target fails it, and the actor does not hear of it.
         let isOfRuntime: Bool
         let call: EncodedCall
+        /// True for a call of an ``EffectOwner``, which needs the outcome even if the actor does not.
+        var isOfKeys: Bool?
 
         /// The arguments of the runtime's calls may have the text of an error, which may differ from replica to replica.
         fileprivate var digest: UInt64 {

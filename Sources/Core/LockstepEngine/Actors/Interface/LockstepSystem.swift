@@ -51,7 +51,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var leaveFailure: (any Error)?
         /// True inside ``LockstepSystem/checkingLimits(_:)``.
         var isCheckingLimits = false
-        var heldCalls = 0
+        weak var effectOwner: (any EffectOwner)?
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -136,6 +136,18 @@ public final class LockstepSystem: DistributedActorSystem {
         return id
     }
 
+    /// Returns a new ID for work of the running update.
+    package func reserveEffectID() -> EffectID {
+        defer { running.value.leftCount += 1 }
+        return nextEffectID
+    }
+
+    /// The shard that takes over the work of keyed methods; nil in a group without shards.
+    package var effectOwner: (any EffectOwner)? {
+        get { running.value.effectOwner }
+        set { running.value.effectOwner = newValue }
+    }
+
     private var nextEffectID: EffectID {
         let context = running.value.context
         let place = EffectID.Place(version: context.version, index: running.value.leftCount, history: context.history)
@@ -143,15 +155,21 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// Cancels a timer; returns false if it is not pending.
-    func cancel(_ timer: EffectID) -> Bool {
+    package func cancel(_ timer: EffectID) -> Bool {
         checkMayLeave()
+        if timer.keyItem != nil { return effectOwner?.cancel(timer) ?? false }
         return timer.group == running.value.context.group
             && running.value.effects.timers.take(timer.place) != nil
     }
 
-    /// Publishes an update's change to the readers on this node.
+    /// Publishes an update's change, at once or when its keyed method ends.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
+        if effectOwner?.take(change: change, for: clients) != true { publishToGroup(change, to: clients) }
+    }
+
+    /// Publishes a change to the group's readers on this node.
+    package func publishToGroup(_ change: some Codable & Sendable, to clients: Set<SessionKey>?) {
         running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
         changes.append(
@@ -248,16 +266,10 @@ public final class LockstepSystem: DistributedActorSystem {
 
     // MARK: - Work that cannot be left
 
-    /// The number of calls that wait outside the outbox, and count against its limit. It must be equal on all replicas.
-    package var heldCalls: Int {
-        get { running.value.heldCalls }
-        set { running.value.heldCalls = newValue }
-    }
-
     private func count(of work: DeferredWork) -> Int {
         switch work {
         case .timers: running.value.effects.timers.count
-        case .calls: running.value.effects.outbox.callCount + heldCalls
+        case .calls: running.value.effects.outbox.callCount + (effectOwner?.heldCalls ?? 0)
         case .effects: running.value.effects.outbox.count - running.value.effects.outbox.callCount
         }
     }

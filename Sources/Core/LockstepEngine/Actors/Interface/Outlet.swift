@@ -1,13 +1,17 @@
 /// The destination of a call that is left for later. Code that ``Replicated(level:)`` generates encodes the call.
 public struct Outlet: Sendable {
     private enum Destination {
-        case timer(LockstepSystem, due: Timestamp)
+        case timer(LockstepSystem, due: Timestamp, name: String?)
         case group(LockstepSystem, Outbox.Target, isOfRuntime: Bool)
     }
 
     private let destination: Destination
+    /// The positions of the keys that the called method names.
+    package var keys: [UInt64] = []
 
-    package init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
+    package init(_ system: LockstepSystem, due: Timestamp, name: String? = nil) {
+        destination = .timer(system, due: due, name: name)
+    }
 
     package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ group: GroupID) {
         // The name of the type in the schema, without the work of making the schema.
@@ -37,23 +41,24 @@ public struct Outlet: Sendable {
     /// Lets the running update fail when its method returns, because a call cannot be left.
     package func fail(_ error: any Error) -> EffectID {
         switch destination {
-        case .timer(let system, _), .group(let system, _, _): system.noteLeaveFailure(error)
+        case .timer(let system, _, _), .group(let system, _, _): system.noteLeaveFailure(error)
         }
     }
 
     private func add(_ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws -> EffectID {
         switch destination {
-        case .timer(let system, let due):
+        case .timer(let system, let due, let name):
             try system.checkRoom(for: .timers)
-            return try system.leave { id, now, effects in
-                var call = CallArguments()
-                call.begin(CallHeader(.call, method: method, stamp: now.nanoseconds))
-                try call.addAll(arguments)
-                effects.timers.set(Timers.Timer(due: due, call: call.bytes), at: id.place, present: now)
-            }
-        case .group(let system, let target, let isOfRuntime):
-            if !isOfRuntime { try system.checkRoom(for: .calls) }
-            return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: isOfRuntime)
+            let call = try EncodedCall(method, arguments)
+            return try system.effectOwner?.take(.timer(call, due: due, keys: keys, name: name), in: system)
+                ?? system.setTimer(call, due: due)
+        case .group(let system, let target, isOfRuntime: true):
+            return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: true)
+        case .group(let system, let target, isOfRuntime: false):
+            try system.checkRoom(for: .calls)
+            let call = OutgoingCall(group: target.group, type: target.type, call: try EncodedCall(method, arguments))
+            return try system.effectOwner?.take(.call(call, keys: keys), in: system)
+                ?? system.leave(call.call, to: target, isOfRuntime: false)
         }
     }
 }
@@ -61,18 +66,38 @@ public struct Outlet: Sendable {
 extension LockstepSystem {
     /// Lets an update leave a call of another group.
     @discardableResult
-    fileprivate func leave(_ call: EncodedCall, to target: Outbox.Target, isOfRuntime: Bool) throws -> EffectID {
+    fileprivate func leave(_ call: EncodedCall, to target: Outbox.Target, isOfRuntime: Bool, isOfKeys: Bool? = nil)
+        throws -> EffectID
+    {
         checkIsolated()
         let incarnation = member(0).incarnation
         return try leave { id, now, effects in
             let call = Outbox.Call(
                 place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type,
-                isOfRuntime: isOfRuntime, call: call)
+                isOfRuntime: isOfRuntime, call: call, isOfKeys: isOfKeys)
             effects.outbox.add(call, to: target.group)
         }
     }
 
+    /// Lets an update set a timer of the group.
+    package func setTimer(_ call: EncodedCall, due: Timestamp) throws -> EffectID {
+        try leave { id, now, effects in
+            var message = CallArguments()
+            message.begin(CallHeader(.call, method: call.method, stamp: now.nanoseconds))
+            message.add(encodedBytes: call.arguments)
+            effects.timers.set(Timers.Timer(due: due, call: message.bytes), at: id.place, present: now)
+        }
+    }
+
+    /// Puts an external effect into the outbox, under an identifier that the running update has reserved.
+    package func add(effect: [UInt8], as id: EffectID) { withEffects { $0.outbox.add(effect: effect, at: id.place) } }
+
     // MARK: - For shards
+
+    /// Puts a call of an ``EffectOwner`` into the outbox, and returns its identifier there.
+    package func add(callOfKeys call: OutgoingCall) throws -> EffectID {
+        try leave(call.call, to: Outbox.Target(group: call.group, type: call.type), isOfRuntime: false, isOfKeys: true)
+    }
 
     /// Lets an update leave a call of Lockstep's own: see ``Outbox/Call/isOfRuntime``.
     package func leave(_ call: EncodedCall, toRuntimeOf group: GroupID) throws {

@@ -53,11 +53,13 @@ extension ReplicatedActor {
     public func perform(_ effect: Effect) -> EffectID {
         do {
             try actorSystem.checkRoom(for: .effects)
-            return try actorSystem.leave { id, _, effects in
-                var bytes = CallArguments()
-                try bytes.addAll { try $0.add(effect) }
-                effects.outbox.add(effect: bytes.bytes, at: id.place)
-            }
+            var encoded = CallArguments()
+            try encoded.addAll { try $0.add(effect) }
+            let bytes = encoded.bytes
+            if let id = try actorSystem.effectOwner?.take(.effect(bytes), in: actorSystem) { return id }
+            let id = actorSystem.reserveEffectID()
+            actorSystem.add(effect: bytes, as: id)
+            return id
         } catch {
             return actorSystem.noteLeaveFailure(error)
         }
@@ -80,6 +82,12 @@ extension ReplicatedActor {
 }
 
 extension ReplicatedActor {
+    /// Runs the handler for the outcome of a call or an effect.
+    package func handle(_ outcome: EncodedOutcome, of id: EffectID) {
+        if case .result(let bytes) = outcome { (self as? any ResultAware)?.note(EffectResult(id: id, bytes: bytes)) }
+        if let failure = EffectFailure(id, outcome) { effectFailed(failure) }
+    }
+
     /// Runs a call within the running update or query.
     package func run(_ call: EncodedCall) -> EncodedOutcome {
         call.arguments.withUnsafeBytes { run(call.method, $0) }

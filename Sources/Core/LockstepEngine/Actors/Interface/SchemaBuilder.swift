@@ -81,6 +81,9 @@ public struct SchemaBuilder {
     /// Adds an actor that updates call by type and name.
     public mutating func add(called actor: Any.Type) { calledActors.append(actor) }
 
+    /// Adds the name and the type that a variable of an actor by key had before a migration.
+    public mutating func add(property name: String, of type: Any.Type) { properties[name] = describer.describe(type) }
+
     /// Adds a ``Migration(to:)``.
     public mutating func add(migrationTo level: Int) { migrationLevels.append(level) }
 

@@ -96,6 +96,40 @@ public struct UpdateContext: Sendable {
     }
 }
 
+/// The caller of an update that runs later, perhaps in another shard.
+@Wire
+package struct CallerContext: Codable, Sendable {
+    let client: SessionKey?
+    let member: LoggedView.Member
+    let rank: Int
+}
+
+extension UpdateContext {
+    /// The ``client`` and the ``caller`` of the running update.
+    package var callerContext: CallerContext {
+        CallerContext(client: client, member: LoggedView.Member(caller, isReplica: true), rank: caller.rank)
+    }
+
+    /// Lets the running code see another caller; nil for a timer or a handler, which has no client.
+    package mutating func assume(_ context: CallerContext?) {
+        client = context?.client
+        guard let context else { return }
+        if let place = callers.firstIndex(where: { $0.incarnation == context.member.incarnation }) {
+            callerPlace = place
+        } else {
+            callerPlace = callers.count
+            callers.append(context.member.member(at: context.rank))
+        }
+    }
+
+    /// Undoes ``assume(_:)``.
+    package mutating func restoreCaller(of former: UpdateContext) {
+        client = former.client
+        callers = former.callers
+        callerPlace = former.callerPlace
+    }
+}
+
 // MARK: - As state of the replica
 
 extension UpdateContext {

@@ -52,6 +52,8 @@ extension ActorReplica {
         on actor: isolated Actor
     ) {
         let system = actor.actorSystem
+        system.skipError = error
+        defer { system.skipError = nil }
         // A malformed message changes nothing when it runs, so it leaves nothing to remove.
         switch header.kind {
         case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart, .descriptor: break
@@ -65,13 +67,13 @@ extension ActorReplica {
             if inner.kind == .clientCall { reply?.fail(Self.skippedSession) }
         case .timer:
             if let timer: EffectID.Place = try? header.origin(of: payload) {
-                skip(timer: timer, error, on: actor)
+                skip(timer: timer, on: actor)
             }
         case .done:
-            if let done: DoneEffect = try? header.content(of: payload) { remove(done) }
+            if let done: DoneEffect = try? header.content(of: payload) { noteDone(done, on: actor) }
         case .forwarded:
             guard let origin: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
-            runProtocolCalls(header, payload, from: origin, error, on: actor)
+            runProtocolCalls(header, payload, from: origin, on: actor)
             let outcomes = system.withEffects { $0.forwarded.skip(origin, because: error.message) }
             reply?.succeed(WireWriter.bytes(ofPlain: outcomes))
         case .session:
@@ -87,18 +89,17 @@ extension ActorReplica {
         }
     }
 
-    private func skip(timer place: EffectID.Place, _ error: LockstepError, on actor: isolated Actor) {
+    private func skip(timer place: EffectID.Place, on actor: isolated Actor) {
         guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
-            runIfOfProtocol(header.method, header.arguments(in: payload), error, on: actor)
+            runIfOfProtocol(header.method, header.arguments(in: payload), on: actor)
         }
     }
 
     /// Runs the messages of other shards among some skipped calls, unless these messages have run before.
     private func runProtocolCalls(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from origin: ForwardedCalls.Origin,
-        _ error: LockstepError,
         on actor: isolated Actor
     ) {
         let last = system.withEffects { $0.forwarded.lastPlace(of: origin) }
@@ -106,16 +107,15 @@ extension ActorReplica {
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst() else { return }
             if let last, place <= last { return }
-            runIfOfProtocol(method, arguments, error, on: actor)
+            if method == RuntimeMethod.completion { return noteCompletion(arguments, on: actor) }
+            runIfOfProtocol(method, arguments, on: actor)
         }
     }
 
     private func runIfOfProtocol(
-        _ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ error: LockstepError, on actor: isolated Actor
+        _ method: UInt32, _ arguments: UnsafeRawBufferPointer, on actor: isolated Actor
     ) {
         guard system.protocolMethods.contains(method) else { return }
-        system.skipError = error
-        defer { system.skipError = nil }
         // These methods have no result, and a shard logs their errors itself.
         _ = actor.run(method, arguments)
     }

@@ -36,14 +36,7 @@ extension ActorReplica {
         defer { system.origin = .task }
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
-            guard method != RuntimeMethod.completion else {
-                // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
-                if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
-                    note(call.outcome, of: call.place, on: actor)
-                    system.logLeaveFailure()
-                }
-                return
-            }
+            guard method != RuntimeMethod.completion else { return noteCompletion(arguments, on: actor) }
             system.origin = .group(
                 ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
             let outcome = actor.run(method, arguments)
@@ -71,43 +64,54 @@ extension ActorReplica {
         logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
     }
 
-    /// Removes finished work from the outbox, and ends its task.
-    @discardableResult
-    func remove(_ done: DoneEffect) -> (job: Outbox.Job.Key, places: [EffectID.Place])? {
-        let removed = system.withEffects { $0.outbox.remove(done) }
-        if let removed { driver.noteDone(removed.job) }
-        return removed
+    /// Removes finished work from the outbox, ends its task, and reports the outcomes.
+    func noteDone(_ done: DoneEffect, on actor: isolated Actor) {
+        guard let (job, places) = system.withEffects({ $0.outbox.remove(done) }) else { return }
+        driver.noteDone(job)
+        if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
+        guard case .calls = job else {
+            settleWithKeys(.result([]), of: EffectID(group: system.group, place: done.place), on: actor)
+            return
+        }
+        var outcomes = (done.outcomes ?? [])[...]
+        let wantsResults = actor is any ResultAware || system.effectOwner != nil
+        for place in places where wantsResults || !outcomes.isEmpty {
+            outcomes = outcomes.drop { $0.place < place }
+            note(outcomes.first?.place == place ? outcomes.removeFirst().outcome : .result([]), of: place, on: actor)
+        }
     }
 
-    private func noteDone(_ done: DoneEffect, on actor: isolated Actor) {
-        guard let (job, places) = remove(done) else { return }
-        if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
-        guard case .calls = job else { return }
-        var outcomes = (done.outcomes ?? [])[...]
-        let aware = actor as? any ResultAware
-        for place in places where aware != nil || !outcomes.isEmpty {
-            outcomes = outcomes.drop { $0.place < place }
-            let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : nil
-            if case .result(let bytes) = outcome ?? .result([]) {
-                aware?.note(EffectResult(id: EffectID(group: actor.actorSystem.group, place: place), bytes: bytes))
-            } else if let outcome {
-                note(outcome, of: place, on: actor)
-            }
+    /// Reports the outcome of a call that a shard had postponed.
+    func noteCompletion(_ arguments: UnsafeRawBufferPointer, on actor: isolated Actor) {
+        // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
+        if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
+            note(call.outcome, of: call.place, on: actor)
         }
     }
 
     /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
-        let id = EffectID(group: actor.actorSystem.group, place: place)
-        if case .result(let bytes) = outcome { (actor as? any ResultAware)?.note(EffectResult(id: id, bytes: bytes)) }
-        guard let failure = EffectFailure(id, outcome) else { return }
-        if driver.runsEffects {
+        if case .redirected = outcome { return }
+        let id = EffectID(group: system.group, place: place)
+        if driver.runsEffects, let failure = EffectFailure(id, outcome) {
             // A typed error is an answer that the actor may expect.
             logger.log(
                 level: failure.error == nil ? .error : .debug, "an effect has failed",
                 metadata: ["effect": "\(failure)"])
         }
-        actor.effectFailed(failure)
+        guard !settleWithKeys(outcome, of: id, on: actor), system.skipError == nil else { return }
+        actor.handle(outcome, of: id)
+        system.logLeaveFailure()
+    }
+
+    /// Passes an outcome to the keys that own its work, also in a skipped update, because their later calls wait for it. Returns false
+    /// if the group owns the work.
+    @discardableResult
+    private func settleWithKeys(_ outcome: EncodedOutcome, of id: EffectID, on actor: isolated Actor) -> Bool {
+        guard let settlement = system.effectOwner?.settlement(of: id, with: outcome) else { return false }
+        // The call has no result, and a shard logs its errors itself.
+        _ = actor.run(settlement)
+        return true
     }
 
     // MARK: - Driving effects

@@ -19,6 +19,21 @@ package struct LoggedView: Sendable, Codable {
         let processID: Int32
         let role: NodeRole
         let labels: NodeLabels
+
+        init(_ member: View.Member, isReplica: Bool) {
+            name = member.name
+            incarnation = member.incarnation
+            self.isReplica = isReplica
+            processID = member.processID
+            role = member.role
+            labels = member.labels
+        }
+
+        func member(at rank: Int) -> View.Member {
+            View.Member(
+                name: name, rank: rank, incarnation: incarnation, processID: processID,
+                traits: NodeTraits(role, labels, on: .unshared), regionSize: 0, peer: Peer(rank))
+        }
     }
 
     init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64, history: HistoryID?) {
@@ -26,24 +41,12 @@ package struct LoggedView: Sendable, Codable {
         number = view.number
         self.level = level
         self.history = history
-        members = view.members.map {
-            Member(
-                name: $0.name, incarnation: $0.incarnation, isReplica: replicas.contains($0), processID: $0.processID,
-                role: $0.role, labels: $0.labels)
-        }
+        members = view.members.map { Member($0, isReplica: replicas.contains($0)) }
         left = view.change?.left.map(\.incarnation) ?? []
         failed = view.change?.failed.map(\.incarnation) ?? []
     }
 
-    private var allMembers: [View.Member] {
-        members.enumerated().map { rank, member in
-            let traits = NodeTraits(member.role, member.labels, on: .unshared)
-            return View.Member(
-                name: member.name, rank: rank, incarnation: member.incarnation, processID: member.processID,
-                traits: traits,
-                regionSize: 0, peer: Peer(rank))
-        }
-    }
+    private var allMembers: [View.Member] { members.enumerated().map { rank, member in member.member(at: rank) } }
 
     /// The replicas, in the order in which entries count their senders.
     package var replicas: [View.Member] { allMembers.filter { members[$0.rank].isReplica } }

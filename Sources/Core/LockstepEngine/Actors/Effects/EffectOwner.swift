@@ -1,0 +1,48 @@
+/// The part of a shard that takes over the work of keyed methods, so that the work belongs to their keys instead of the group.
+package protocol EffectOwner: AnyObject {
+    /// Takes over work of the running update, and returns its identifier; nil if the work belongs to the group.
+    func take(_ work: WorkRequest, in system: LockstepSystem) throws -> EffectID?
+
+    /// Takes over a published change; returns false if the change belongs to the group.
+    func take(change: any Codable & Sendable, for clients: Set<SessionKey>?) -> Bool
+
+    /// The number of calls that wait outside the outbox, and count against its limit.
+    var heldCalls: Int { get }
+
+    /// Cancels the timer of a key; returns false if it is not pending.
+    func cancel(_ timer: EffectID) -> Bool
+
+    /// Returns the call that brings an outcome to the keys of a call or an effect; nil if that work belongs to the group.
+    func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall?
+}
+
+/// Work that an update leaves for later. `keys` has the positions of the keys that the called method names.
+package enum WorkRequest {
+    case timer(EncodedCall, due: Timestamp, keys: [UInt64], name: String?)
+    case call(OutgoingCall, keys: [UInt64])
+    case effect([UInt8])
+}
+
+/// A call of another group that is not in the outbox yet.
+@Wire
+package struct OutgoingCall: Codable, Sendable {
+    package let group: GroupID
+    /// The target's actor, as its schema spells it; nil for any actor.
+    package let type: String?
+    package let call: EncodedCall
+}
+
+/// The name of one of the things that belong to a key, such as a timer. The items of one key are neighbors in this order.
+@Wire
+package struct KeyItem: Codable, Sendable, Hashable, Comparable {
+    /// The position of the key.
+    package let owner: UInt64
+    package let number: UInt64
+
+    package init(owner: UInt64, number: UInt64) {
+        self.owner = owner
+        self.number = number
+    }
+
+    package static func < (one: Self, other: Self) -> Bool { (one.owner, one.number) < (other.owner, other.number) }
+}

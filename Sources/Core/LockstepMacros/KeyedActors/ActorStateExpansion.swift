@@ -1,0 +1,131 @@
+import SwiftSyntax
+import SwiftSyntaxBuilder
+
+/// The struct in which a shard stores the variables of an actor by key.
+///
+/// Each level with a `@Migrated` variable nests one more struct, `Former`, with the variables as they were before that level. The keyed
+/// map of the actors then migrates from one struct to the next, like any other keyed map.
+struct ActorStateExpansion {
+    let actor: ActorDescription
+
+    private var variables: [ActorVariable] { actor.variables }
+    private var access: String { actor.access }
+
+    /// The first level of each form of the struct, the latest first.
+    private var levels: [Int] { Set(variables.flatMap(\.property.migrations).map(\.level) + [1]).sorted(by: >) }
+
+    private func typeName(ofForm form: Int) -> String { "LockstepState" + String(repeating: ".Former", count: form) }
+
+    private func mapName(ofForm form: Int) -> String { "state.\(levels[form])" }
+
+    /// Returns the migration of a variable from a former form to the next form.
+    private func migration(of variable: ActorVariable, from form: Int) -> MigratedDescription? {
+        variable.property.migrations.first { $0.level == levels[form - 1] }
+    }
+
+    private func isReversible(_ form: Int) -> Bool {
+        variables.compactMap { migration(of: $0, from: form) }.allSatisfy {
+            $0.function("down", inside: actor.name) != nil
+        }
+    }
+
+    /// Returns the keyed map of all actors, as a property of the shard's instance.
+    func keyedMap(index: Int) -> PropertyDescription {
+        let migrations = levels.indices.dropFirst().compactMap { form in
+            let type = typeName(ofForm: form)
+            let functions =
+                "up: { (old: \(type)) in old.upgraded }" + (isReversible(form) ? ", down: { \(type)($0) }" : "")
+            let source = "@Migrated(from: \(mapName(ofForm: form).quoted), at: \(levels[form - 1]), \(functions))"
+            return MigratedDescription(AttributeSyntax("\(raw: source)"))
+        }
+        return PropertyDescription(
+            name: "lockstepActors.states", oldName: mapName(ofForm: 0), index: index, place: nil, isConstant: false,
+            isObserved: false, isKeyedMap: true, migrations: migrations)
+    }
+
+    /// The schema's entries for the variables under all their names, so that a release which renames a variable by mistake is refused.
+    var schemaItems: [String] {
+        variables.flatMap { variable in
+            [variable.property.schemaItem]
+                + variable.property.migrations.map {
+                    "schema.add(property: \($0.formerName.quoted), of: (\($0.formerType ?? "")).self)"
+                }
+        }
+    }
+
+    /// The source of the struct.
+    var member: String {
+        let copies = variables.map { "self.\($0.field) = actor.\($0.property.name)" }
+        let loads = variables.map { "actor.\($0.property.name) = self.\($0.field)" }
+        let conversions = [
+            copies.inBraces(after: "init(of actor: isolated \(actor.name))"),
+            loads.inBraces(after: "func load(into actor: isolated \(actor.name))"),
+        ]
+        let body = members(ofForm: 0) + conversions
+        return """
+            /// The variables of one actor, as its shard stores them.
+            \(body.inBraces(after: "\(access)struct LockstepState: LockstepShards.ActorState"))
+            """
+    }
+
+    private func members(ofForm form: Int) -> [String] {
+        let fields = variables.map { variable in
+            let former = variable.formerForm(at: levels[form])?.formerType
+            return "private var \(variable.field)\(former.map { ": (\($0))?" } ?? variable.declaration)"
+        }
+        let own = fields + ["private init() {}"] + coding(ofForm: form)
+        guard form + 1 < levels.count else { return own }
+        let former = members(ofForm: form + 1) + conversions(ofFormer: form + 1)
+        return own + [former.inBraces(after: "\(access)struct Former: LockstepShards.ActorState")]
+    }
+
+    private func coding(ofForm form: Int) -> [String] {
+        // The field of a former type is optional already, because it has no initial value.
+        let fields = variables.map { variable in
+            let former = variable.formerForm(at: levels[form])
+            return (
+                key: former?.formerName ?? variable.property.storedName, name: variable.field,
+                value: former == nil ? "Swift.Optional.some(self.\(variable.field))" : "self.\(variable.field)",
+                type: former?.formerType.map { "(\($0))?.self" } ?? "Self.encodedType(of: Self().\(variable.field))"
+            )
+        }.sorted { $0.key.precedesAsFieldName($1.key) }
+        let counts = fields.map { "count += LockstepBase.WireFields.count(\($0.value))" }
+        let writes = fields.map { "    try writer.writeField(\($0.key.quoted), \($0.value))" }
+        let writing =
+            ["\(fields.isEmpty ? "let" : "var") count = 0"] + counts + ["try writer.writeFields(count) { writer in"]
+            + writes
+            + ["}"]
+        let reads = fields.map {
+            "if let value = try fields.read(\($0.key.quoted), from: &reader, as: \($0.type)) { self.\($0.name) = value }"
+        }
+        let reading = ["var fields = try reader.readFields()"] + reads + ["try fields.finish(&reader)"]
+        let describing = fields.map { "description.addField(\($0.key.quoted), \($0.type))" }
+        return [
+            writing.inBraces(after: "\(access)func write(to writer: inout LockstepBase.WireWriter) throws"),
+            reading.inBraces(after: "\(access)init(wire reader: inout LockstepBase.WireReader) throws"),
+            describing.inBraces(
+                after: "\(access)static func describe(to description: inout LockstepBase.TypeDescription)"),
+        ]
+    }
+
+    private func conversions(ofFormer form: Int) -> [String] {
+        let newer = typeName(ofForm: form - 1)
+        var ups: [String] = []
+        var downs: [String] = []
+        for variable in variables {
+            let field = variable.field
+            guard let migration = migration(of: variable, from: form) else {
+                ups.append("newer.\(field) = self.\(field)")
+                downs.append("self.\(field) = newer.\(field)")
+                continue
+            }
+            let isOptional = variable.formerForm(at: levels[form - 1]) != nil
+            let value = isOptional ? "newer.\(field)" : "Swift.Optional.some(newer.\(field))"
+            let up = migration.function("up", inside: actor.name) ?? ""
+            ups.append("if let value = self.\(field).map(\(up)) { newer.\(field) = value }")
+            downs.append("self.\(field) = \(value).map(\(migration.function("down", inside: actor.name) ?? ""))")
+        }
+        let upgrade = (["var newer = \(newer)()"] + ups + ["return newer"]).inBraces(after: "var upgraded: \(newer)")
+        return isReversible(form) ? [upgrade, downs.inBraces(after: "init(_ newer: \(newer))")] : [upgrade]
+    }
+}

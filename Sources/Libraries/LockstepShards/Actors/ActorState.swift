@@ -1,0 +1,16 @@
+/// The variables of one ``KeyedActor``, as its shard stores them. `@Replicated(key:)` generates the conforming types.
+///
+/// Each field is encoded as an optional, so that a later release can add a variable, which then has its initial value.
+@_documentation(visibility: internal)
+public protocol ActorState: WireCodable, WireDescribed, Sendable {}
+
+extension ActorState {
+    /// Always throws, because only Lockstep's own encoding stores an actor.
+    public init(from decoder: any Decoder) throws { throw WireError.ambiguous(type: "\(Self.self)") }
+
+    /// Always throws, because only Lockstep's own encoding stores an actor.
+    public func encode(to encoder: any Encoder) throws { throw WireError.ambiguous(type: "\(Self.self)") }
+
+    /// Returns the type of a field in the encoding.
+    @inlinable public static func encodedType<Value>(of field: Value) -> Value?.Type { Value?.self }
+}

@@ -1,0 +1,202 @@
+/// The means by which a shard uses its ``ActorTable`` without the actor's type.
+protocol RunningActors: AnyObject {
+    /// The actor whose code is running; nil outside of the actor's methods.
+    var runningOwner: WorkOwners? { get throws }
+
+    /// Runs a handler of the shard's instance as an update of one actor.
+    func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws
+
+    /// Returns the encoded array of all keys.
+    func encodedKeys() throws -> [UInt8]
+}
+
+/// The actors of one shard. Only the code that `@Replicated(key:)` generates uses this type.
+///
+/// An idle actor is an entry of a ``KeyedMap``. A call copies the entry into the variables of the shard's one instance, and stores
+/// them again if the method returns.
+///
+/// `@unchecked Sendable`: only the thread of its replica uses a table.
+@_documentation(visibility: internal)
+public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
+    /// An actor whose variables are in an instance.
+    @usableFromInline
+    struct Activation {
+        @usableFromInline let key: Actor.Key
+        @usableFromInline let digest: UInt64
+        @usableFromInline let instance: Actor
+        /// True if the actor had no entry, or has deleted itself.
+        @usableFromInline var isNew: Bool
+
+        @inlinable
+        init(key: Actor.Key, digest: UInt64, instance: Actor, isNew: Bool) {
+            self.key = key
+            self.digest = digest
+            self.instance = instance
+            self.isNew = isNew
+        }
+    }
+
+    /// The most calls of `withActor` inside each other. Each needs an instance of its own.
+    static var nestingMax: Int { 3 }
+
+    /// The state of each actor.
+    public var states = KeyedMap<Actor.Key, Actor.LockstepState>()
+    /// The state of a new actor, and its encoding; nil unless the actor is hosted in shards.
+    @usableFromInline var initial: (state: Actor.LockstepState, bytes: [UInt8])?
+    /// The called actor, and the actors of the running calls of `withActor`.
+    @usableFromInline var activations: [Activation] = []
+    /// The index of the activation whose code is running.
+    private var current = 0
+    /// The entries that `withActor` has replaced in the running call, the oldest first.
+    @usableFromInline var undoLog: [(activation: Activation, state: Actor.LockstepState?)] = []
+    /// The instances for `withActor`.
+    private var spares: [Actor] = []
+    private(set) weak var shard: Shard?
+
+    /// Creates a table without actors.
+    public init() {}
+
+    /// Prepares the table of a new shard.
+    func attach(to actor: isolated Actor, spares: [Actor]) throws {
+        let state = actor.lockstepState
+        initial = (state, try WireWriter.bytes(of: state))
+        self.spares = spares
+        shard = Actor.Sharded.shardOf(actor)
+        shard?.actors = self
+    }
+
+    /// The actor whose code is running; nil outside of the actor's methods.
+    var running: Activation? { activations.isEmpty ? nil : activations[current] }
+
+    /// Runs a method of the actor with a key, which is the first of `keys`. If the method throws, nothing changes.
+    @inlinable
+    public func run<Value>(
+        _ key: Actor.Key, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor, _ method: () throws -> Value
+    ) throws -> Value {
+        guard let digest = keys.first, initial != nil else { throw Self.notSharded }
+        let shard = Actor.Sharded.shardOf(actor)
+        activate(key, digest, in: actor)
+        defer { activations.removeLast() }
+        let value: Value
+        do {
+            value = try shard.scope.run(keys, method)
+            if let failure = actor.actorSystem.takeLeaveFailure() { throw failure }
+        } catch {
+            rollBack()
+            throw Self.undone(actor.actorSystem.takeLeaveFailure() ?? error)
+        }
+        if isQuery {
+            if !undoLog.isEmpty || shard.hasStagedWork { rollBack() }
+            return value
+        }
+        store(activations[0], from: actor)
+        if !undoLog.isEmpty { undoLog = [] }
+        if shard.hasStagedWork { shard.commitStagedWork(in: actor) }
+        return value
+    }
+
+    @inlinable
+    func activate(_ key: Actor.Key, _ digest: UInt64, in instance: isolated Actor) {
+        let stored = states.entries[key, digest: digest]
+        if let state = stored ?? initial?.state { instance.lockstepState = state }
+        activations.append(Activation(key: key, digest: digest, instance: instance, isNew: stored == nil))
+    }
+
+    /// Stores the variables of an instance. A new actor takes no memory until it differs from the initial state.
+    @inlinable
+    func store(_ activation: Activation, from instance: isolated Actor) {
+        let state = instance.lockstepState
+        // A state that cannot be encoded is not the initial state.
+        let isBlank = activation.isNew && (try? WireWriter.bytes(of: state)) == initial?.bytes
+        states.entries[activation.key, digest: activation.digest] = isBlank ? nil : state
+    }
+
+    @usableFromInline
+    func rollBack() {
+        while let (activation, state) = undoLog.popLast() {
+            states.entries[activation.key, digest: activation.digest] = state
+        }
+        shard?.staged = StagedWork()
+    }
+
+    /// Runs `body` with the actor of another key.
+    func enter<Value: Sendable, Failure>(
+        _ key: Actor.Key, from caller: isolated Actor, _ body: (isolated Actor) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        // After a refusal the call fails and is rolled back, but `body` must still supply a value.
+        guard let digest = states.permitted(key, toChange: true), !activations.isEmpty else { return try body(caller) }
+        let former = current
+        defer { current = former }
+        func attempt(in instance: isolated Actor) -> Result<Value, Failure> {
+            do { return .success(try body(instance)) } catch { return .failure(error) }
+        }
+        if let active = activations.firstIndex(where: { $0.digest == digest && $0.key == key }) {
+            current = active
+            return try activations[active].instance.inIsolationOfItsMaker(attempt).get()
+        }
+        guard activations.count <= spares.count else {
+            shard?.scope.fail(Self.nestedTooDeeply)
+            return try body(caller)
+        }
+        current = activations.count
+        func run(in instance: isolated Actor) -> Result<Value, Failure> {
+            let ownTable = exchange(&instance.lockstepActors, with: self)
+            activate(key, digest, in: instance)
+            defer {
+                let activation = activations.removeLast()
+                undoLog.append((activation, states.entries[key, digest: digest]))
+                store(activation, from: instance)
+                instance.lockstepActors = ownTable
+            }
+            return attempt(in: instance)
+        }
+        return try spares[current - 1].inIsolationOfItsMaker(run).get()
+    }
+
+    /// Gives the running actor the initial state, and cancels its timers.
+    func delete(_ instance: isolated Actor) {
+        // The key has been decoded or named, so it has an encoding.
+        guard let owner = try? runningOwner, let initial else { return }
+        instance.lockstepState = initial.state
+        activations[current].isNew = true
+        shard?.cancelTimers(of: owner)
+    }
+
+    /// Returns the error of a method that was rolled back, and so has had no effect.
+    @usableFromInline
+    static func undone(_ error: any Error) -> any Error {
+        guard var error = error as? LockstepError else { return error }
+        error.followsAnEffect = false
+        return error
+    }
+
+    @usableFromInline
+    static var notSharded: LockstepError {
+        LockstepError(.unsupported, "\(Actor.self) has an actor for each key. Host it with `host(_:shards:)`.")
+    }
+
+    private static var nestedTooDeeply: LockstepError {
+        LockstepError(
+            .unsupported,
+            "The method has more than \(nestingMax) calls of `withActor` inside each other, so it was undone. Visit the actors one after the other."
+        )
+    }
+}
+
+extension ActorTable: RunningActors {
+    var runningOwner: WorkOwners? {
+        get throws { try running.map { WorkOwners(keys: [$0.digest], actorKey: try WireWriter.bytes(of: $0.key)) } }
+    }
+
+    func encodedKeys() throws -> [UInt8] { try WireWriter.bytes(of: Array(states.keys)) }
+
+    func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
+        let key: Actor.Key = try WireReader.value(in: encodedKey)
+        func run(in actor: isolated Actor) throws {
+            try self.run(key, NamedKeys().adding(key), isQuery: false, in: actor) {
+                actor.handle(settlement.outcome, of: settlement.sender.id)
+            }
+        }
+        try (instance as? Actor)?.inIsolationOfItsMaker(run)
+    }
+}

@@ -1,0 +1,110 @@
+/// The argument of ``ShardMethod/changes``.
+@Wire
+struct ChangeQuery: Codable, Sendable {
+    let owner: UInt64
+    /// The watcher's cursor; nil to learn the present cursor.
+    var after: UInt64?
+
+    @Wire
+    struct Answer: Codable, Sendable {
+        var changes: [KeptChange] = []
+        /// True if changes up to ``cursor`` may be missing. The answer then has no changes.
+        var hasLagged = false
+        /// The cursor for the next query.
+        var cursor: UInt64
+        let shard: Int
+        /// The shard's last sequence number, after which the watcher waits for news.
+        let sequence: UInt64
+    }
+}
+
+/// The answer to ``ShardMethod/news``: the keys that have got changes after a sequence number.
+@Wire
+struct ChangeNews: Codable, Sendable {
+    /// The key of each change, in order and up to ``sequence``. The list lacks the changes that the shard no longer keeps.
+    let owners: [UInt64]
+    let sequence: UInt64
+    let pointers: SlotLayout
+}
+
+extension ShardUpdate {
+    /// The size after which an answer gets no further change.
+    private static let changeBytesPerAnswer = 1 << 15
+    /// The most changes in one answer.
+    private static let changesPerAnswer = 1024
+    /// The number of keys that the first change of a key examines. With two, deleted keys are forgotten faster than new keys come.
+    private static let sweptKeysPerNewKey = 2
+
+    /// Gives a change the next number of its key. The change of a borrowed key travels back with the loan.
+    func publish(_ change: [UInt8], for owner: UInt64, actorKey: [UInt8]?) {
+        let previous = shard.work.changes.last[KeyItem(owner: owner, number: 0)]
+        if previous == nil { forgetDeletedKeys() }
+        let number = max(previous ?? 0, cursorOfNewKey) + 1
+        shard.work.changes.last[KeyItem(owner: owner, number: 0)] = number
+        let kept = KeptChange(
+            item: KeyItem(owner: owner, number: number), previous: previous ?? 0, actorKey: actorKey,
+            bytes: Unhashed(change))
+        guard let loan = shard.borrowed.firstIndex(where: { $0.keys.contains(owner) }) else {
+            return shard.work.changes.append(kept)
+        }
+        if injectedBug == .changesStay { return }
+        if shard.borrowed[loan].changes?.append(kept) == nil { shard.borrowed[loan].changes = [kept] }
+    }
+
+    /// A number below those of all later changes. Messages between shards carry the time, so that holds in other shards too.
+    private var cursorOfNewKey: UInt64 {
+        max(UInt64(clamping: system.context.now.nanoseconds), shard.work.changes.counters.forgotten)
+    }
+
+    /// Forgets the last numbers of a few keys that have neither entries nor kept changes.
+    private func forgetDeletedKeys() {
+        for _ in 0..<Self.sweptKeysPerNewKey {
+            let start = KeyItem(owner: shard.work.changes.counters.swept, number: 1)
+            guard let (item, number) = shard.work.changes.last[start...].first ?? shard.work.changes.last.first else {
+                return
+            }
+            shard.work.changes.counters.swept = item.owner
+            let isKept = shard.work.changes.kept[KeyItem(owner: item.owner, number: number)] != nil
+            guard !isKept, shard.isFree(Slot.of(digest: item.owner)),
+                visit(KeyedMapVisit(.count, keys: [item.owner])).count == 0
+            else { continue }
+            shard.work.changes.last.removeValue(forKey: item)
+            shard.work.changes.noteForgotten(upTo: number)
+        }
+    }
+
+    /// Returns the changes of a key that follow a cursor without a gap.
+    func answer(_ query: ChangeQuery) throws -> ChangeQuery.Answer {
+        try shard.checkRunning()
+        let slot = Slot.of(digest: query.owner)
+        guard shard.state.epoch > 0 else { throw Redirection.busy }
+        guard shard.owns(slot) else { throw Redirection.moved(to: shard.state.pointers[slot]) }
+        guard shard.isLocal(slot) else { throw Redirection.busy }
+        let log = shard.work.changes
+        let last = log.last[KeyItem(owner: query.owner, number: 0)]
+        let present = last ?? cursorOfNewKey
+        var answer = ChangeQuery.Answer(cursor: query.after ?? present, shard: index, sequence: log.counters.sequence)
+        let range = KeyItem(owner: query.owner, number: answer.cursor)...KeyItem(owner: query.owner, number: .max)
+        var bytes = 0
+        for (item, change) in log.kept[range].prefix(Self.changesPerAnswer) where item.number > answer.cursor {
+            let isNext =
+                change.previous == 0 ? answer.cursor >= log.counters.forgotten : change.previous == answer.cursor
+            guard isNext, !change.bytes.value.isEmpty, bytes < Self.changeBytesPerAnswer else { break }
+            answer.changes.append(change)
+            answer.cursor = item.number
+            bytes += change.bytes.value.count
+        }
+        if answer.changes.isEmpty {
+            answer.hasLagged = last == nil ? answer.cursor < log.counters.forgotten : answer.cursor != last
+            answer.cursor = present
+        }
+        return answer
+    }
+
+    func news(after sequence: UInt64) -> ChangeNews {
+        let log = shard.work.changes
+        let later = log.journal[log.journal.index(above: sequence)...]
+        return ChangeNews(
+            owners: later.map(\.value.owner), sequence: log.counters.sequence, pointers: shard.state.pointers)
+    }
+}

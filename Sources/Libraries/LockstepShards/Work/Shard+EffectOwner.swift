@@ -1,0 +1,124 @@
+extension Shard: EffectOwner {
+    /// The keys to which new work belongs; nil if it belongs to the shard.
+    var owners: WorkOwners? {
+        get throws {
+            if let actors { return try actors.runningOwner }
+            guard state.keysOwnWork == true else { return nil }
+            return scope.owners.map { WorkOwners(keys: $0) }
+        }
+    }
+
+    package func take(_ work: WorkRequest, in system: LockstepSystem) throws -> EffectID? {
+        guard let owners = try owners else { return nil }
+        func sender(to receivers: [UInt64]) -> KeyCalls.Sender {
+            KeyCalls.Sender(
+                id: system.reserveEffectID(), keys: owners.keys, actorKey: owners.actorKey, receivers: receivers)
+        }
+        switch work {
+        case .timer(let call, let due, let keys, let name):
+            // A method without keys works on the state of this shard.
+            if keys.isEmpty, owners.actorKey == nil { return nil }
+            var id = system.reserveEffectID()
+            let owner = keys.first(where: owners.keys.contains) ?? owners.keys[0]
+            let item = name.map(owners.item(ofTimer:)) ?? KeyItem(owner: owner, number: id.serial)
+            id.keyItem = item
+            staged.timers[item] = KeyTimer(
+                due: due.nanoseconds, order: id.order, serial: id.serial,
+                call: EncodedCall(method: call.method, arguments: (owners.actorKey ?? []) + call.arguments),
+                otherKeys: keys.filter { $0 != owner })
+            return id
+        case .call(let call, let keys):
+            let receivers =
+                keys.isEmpty
+                ? [StableHash.of(call.group.name)] : keys.map { StableHash.mix(StableHash.of(call.type ?? ""), $0) }
+            let pending = KeyCalls.Pending(sender: sender(to: receivers), keepsOutboxOrder: keys.isEmpty, held: call)
+            staged.steps.append(.call(pending))
+            return pending.sender.id
+        case .effect(let effect):
+            let sender = sender(to: [])
+            staged.steps.append(.effect(effect, sender))
+            return sender.id
+        }
+    }
+
+    package func take(change: any Codable & Sendable, for clients: Set<SessionKey>?) -> Bool {
+        do {
+            guard let owners = try owners else { return false }
+            if let clients {
+                staged.steps.append(.privateChange(change, clients: clients))
+            } else {
+                staged.steps.append(.change(change, encoded: try WireWriter.bytes(of: change), owners))
+            }
+        } catch {
+            let message = "A published change cannot be encoded: \(error). Fix its `encode(to:)`."
+            scope.fail(LockstepError(.encodingFailed, message, cause: error))
+        }
+        return true
+    }
+
+    package var heldCalls: Int { work.calls.heldCount }
+
+    package func cancel(_ timer: EffectID) -> Bool {
+        guard let item = timer.keyItem else { return false }
+        guard let isPermitted = KeyScope.permits(item.owner, name: { "of the timer \(timer)" }) else {
+            log?.noteRefusedWrite(of: "of the timer \(timer)")
+            return false
+        }
+        return isPermitted && cancelTimer(item) { $0.serial == timer.serial }
+    }
+
+    /// Cancels a pending timer if it meets a condition, and returns whether it did.
+    @discardableResult
+    func cancelTimer(_ item: KeyItem, if isMeant: (KeyTimer) -> Bool) -> Bool {
+        guard let timer = staged.timers[item] ?? work.timers[item], isMeant(timer) else { return false }
+        staged.timers[item] = .some(nil)
+        return true
+    }
+
+    /// Cancels all timers of a ``KeyedActor``.
+    func cancelTimers(of actor: WorkOwners) {
+        let owner = actor.keys[0]
+        let items =
+            work.timers.table.items(of: owner...owner).map(\.key) + staged.timers.keys.filter { $0.owner == owner }
+        for item in items { cancelTimer(item) { $0.call.arguments.starts(with: actor.actorKey ?? []) } }
+    }
+
+    package func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall? {
+        guard !work.calls.sent.isEmpty, let number = work.calls.sent[id], let call = work.calls.pending[number] else {
+            return nil
+        }
+        // A settlement consists of numbers, strings and bytes, which can always be encoded.
+        return try? ShardMethod.settle.call(Settlement(sent: id, number: number, sender: call.sender, outcome: outcome))
+    }
+}
+
+extension EffectID {
+    /// See ``KeyTimer/order``. The lower 20 bits have room for the timers of one update.
+    fileprivate var order: UInt64 { version << 20 &+ UInt64(index) }
+
+    /// See ``KeyTimer/serial``.
+    fileprivate var serial: UInt64 {
+        [history?.value ?? 0, version, UInt64(index)].reduce(StableHash.of(group.name), StableHash.mix)
+    }
+}
+
+extension ReplicatedActor where Sharded: ShardedHandle<Self> {
+    /// Lets the timers, calls, effects and changes that `body` leaves belong to one of the running method's keys, instead of all.
+    ///
+    /// ```swift
+    /// for cart in carts { withOwner(cart) { publish(.emptied) } }
+    /// ```
+    ///
+    /// The call throws `keyNotNamed` if the method may not use the key.
+    public func withOwner<Value, Failure>(_ key: some ShardKey, _ body: () throws(Failure) -> Value) throws(Failure)
+        -> Value
+    {
+        // The scope fails the call for a key that cannot be encoded.
+        let digest = try? key.digest
+        guard KeyScope.permits(digest, name: { String(reflecting: key) }) == true else { return try body() }
+        let scope = Sharded.shardOf(self).scope
+        let former = exchange(&scope.owner, with: digest)
+        defer { scope.owner = former }
+        return try body()
+    }
+}

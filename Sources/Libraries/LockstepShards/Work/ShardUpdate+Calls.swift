@@ -1,0 +1,109 @@
+import DequeModule
+
+/// The argument of ``ShardMethod/settle``: the outcome of a call or an effect, on its way to the keys that have left it.
+@Wire
+struct Settlement: Codable, Sendable {
+    /// The identifier in the outbox.
+    let sent: EffectID
+    let number: UInt64
+    let sender: KeyCalls.Sender
+    let outcome: EncodedOutcome
+}
+
+// The calls of one key for one receiver run in their order, in whichever shards they were left.
+extension ShardUpdate {
+    /// Puts an external effect into the outbox.
+    func leave(effect: [UInt8], of sender: KeyCalls.Sender) {
+        system.add(effect: effect, as: sender.id)
+        let number = nextCallNumber()
+        shard.work.calls.pending[number] = KeyCalls.Pending(sender: sender, keepsOutboxOrder: false)
+        shard.work.calls.sent[sender.id] = number
+    }
+
+    /// Puts a call into the outbox, or holds it until the earlier calls of its keys have run.
+    func leave(_ call: KeyCalls.Pending) throws {
+        let name = KeyCalls.Name(shard: index, number: nextCallNumber())
+        var call = call
+        var seen: Set = [name]
+        for item in call.sender.items {
+            guard let earlier = exchange(&shard.work.calls.last[item], with: name), seen.insert(earlier).inserted
+            else { continue }
+            if earlier.shard != index {
+                try send(.follow(call: earlier.number, follower: name.number), to: earlier.shard)
+                call.awaited += 1
+            } else if let pending = shard.work.calls.pending[earlier.number] {
+                if pending.held == nil, pending.keepsOutboxOrder { continue }
+                shard.work.calls.pending[earlier.number]?.followers.append(name)
+                call.awaited += 1
+            }
+        }
+        shard.work.calls.pending[name.number] = call
+        if call.awaited == 0 { try release([name]) }
+    }
+
+    private func nextCallNumber() -> UInt64 {
+        shard.work.calls.lastNumber += 1
+        return shard.work.calls.lastNumber
+    }
+
+    /// Lets a call of another shard wait for a call of this shard, unless that call has run.
+    func add(follower: KeyCalls.Name, to number: UInt64) throws {
+        guard shard.work.calls.pending[number] != nil else { return try release([follower]) }
+        shard.work.calls.pending[number]?.followers.append(follower)
+    }
+
+    /// Ends one wait of each of some calls, and puts those that wait for nothing else into the outbox.
+    func release(_ names: [KeyCalls.Name]) throws {
+        var names = Deque(names)
+        while let name = names.popFirst() {
+            guard name.shard == index else {
+                try send(.release(call: name.number), to: name.shard)
+                continue
+            }
+            guard var call = shard.work.calls.pending[name.number] else { continue }
+            call.awaited = max(0, call.awaited - 1)
+            if call.awaited == 0, let held = call.held.take() {
+                shard.work.calls.sent[try system.add(callOfKeys: held)] = name.number
+                if call.keepsOutboxOrder {
+                    names += call.followers.filter { $0.shard == index }
+                    call.followers.removeAll { $0.shard == index }
+                }
+            }
+            shard.work.calls.pending[name.number] = call
+        }
+    }
+
+    /// Ends all waits, because a repair has dropped the messages that would end them.
+    func releaseAllCalls() throws {
+        for (number, _) in shard.work.calls.pending {
+            shard.work.calls.pending[number]?.awaited = 0
+            shard.work.calls.pending[number]?.followers = []
+            try release([KeyCalls.Name(shard: index, number: number)])
+        }
+    }
+
+    /// Lets the followers of a finished call go on, and begins the transaction that brings its outcome to its keys.
+    func begin(_ settlement: Settlement) throws {
+        shard.work.calls.sent.removeValue(forKey: settlement.sent)
+        guard let call = shard.work.calls.pending.removeValue(forKey: settlement.number) else { return }
+        try release(call.followers)
+        let isEffect = call.sender.receivers.isEmpty
+        if isEffect, case .result = settlement.outcome { return }
+        var transaction = CrossShardTransaction(
+            call: try ShardMethod.settle.call(settlement), caller: .timer, keys: call.sender.keys)
+        // The handler may need the `@PerShard` state of the method that has left the call.
+        transaction.home = index
+        if shard.state.halt == nil { try carry(transaction) } else { shard.state.earlyCalls.append(transaction) }
+    }
+
+    /// Runs the actor's handler for an outcome, in a transaction that has the keys of its call.
+    func commit(_ settlement: Settlement) throws {
+        let name = KeyCalls.Name(shard: index, number: settlement.number)
+        for item in settlement.sender.items where shard.work.calls.last[item] == name {
+            shard.work.calls.last.removeValue(forKey: item)
+        }
+        if let error = system.skipError { throw error }
+        try runHandler(settlement)
+        if let failure = system.takeLeaveFailure() { throw failure }
+    }
+}

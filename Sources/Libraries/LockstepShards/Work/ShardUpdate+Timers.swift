@@ -1,0 +1,64 @@
+/// The argument of ``ShardMethod/fire``.
+@Wire
+struct Firing: Codable, Sendable {
+    let item: KeyItem
+    let serial: UInt64
+    /// True if the timer is only removed, because its call has failed.
+    var hasFailed = false
+}
+
+// A due timer runs as a transaction that names its key, so the timer cannot pass an update that has cancelled it.
+extension ShardUpdate {
+    /// The most timers that begin to fire in one update, so that other calls get their turn.
+    private static let firingsPerWakeUp = 256
+
+    /// Makes sure that the group wakes the shard when its first timer is due.
+    func planWakeUp() throws {
+        guard let due = shard.work.timers.alarms.first?.key.due, shard.state.halt == nil else { return }
+        let planned = shard.work.timers.wakeUp
+        if let planned, planned.due <= due { return }
+        let id = try system.setTimer(ShardMethod.wake.call(due), due: Timestamp(nanoseconds: due))
+        if let planned { _ = system.cancel(planned.id) }
+        shard.work.timers.wakeUp = KeyTimers.WakeUp(due: due, id: id)
+    }
+
+    /// Gives each due timer an update of its own, so that an operator who skips a crashing timer loses no other timer.
+    func wake() throws {
+        shard.work.timers.wakeUp = nil
+        let now = system.context.now
+        for _ in 0..<Self.firingsPerWakeUp {
+            guard let (alarm, serial) = shard.work.timers.alarms.first, alarm.due <= now.nanoseconds else { return }
+            _ = try system.setTimer(ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: now)
+            shard.work.timers.alarms.removeValue(forKey: alarm)
+        }
+    }
+
+    /// Begins the transaction of a due timer. If its key has moved meanwhile, the timer fires in the key's new shard.
+    func begin(_ firing: Firing) throws {
+        let owner = firing.item.owner
+        guard shard.state.halt == nil, shard.owns(Slot.of(digest: owner)), let timer = timer(of: firing) else { return }
+        let keys = ([owner] + timer.otherKeys).sorted()
+        try carry(CrossShardTransaction(call: ShardMethod.fire.call(firing), caller: .timer, keys: keys))
+    }
+
+    /// Runs a timer whose transaction has all its keys, unless the timer was cancelled or has run.
+    func commit(_ firing: Firing) -> EncodedOutcome {
+        guard let timer = timer(of: firing) else { return .result([]) }
+        shard.work.timers[firing.item] = nil
+        return firing.hasFailed ? .result([]) : runUnlessSkipped(timer.call)
+    }
+
+    /// Returns the transaction that removes the timer of a failed transaction. The failure may have returned the timer's loan
+    /// unchanged, and the timer would then fire for ever.
+    func removal(afterFailureOf transaction: CrossShardTransaction) throws -> CrossShardTransaction? {
+        guard transaction.call.method == ShardMethod.fire.number else { return nil }
+        var firing: Firing = try ShardMethod.argument(of: transaction.call)
+        if firing.hasFailed { return nil }
+        firing.hasFailed = true
+        return CrossShardTransaction(call: try ShardMethod.fire.call(firing), caller: .timer, keys: [firing.item.owner])
+    }
+
+    private func timer(of firing: Firing) -> KeyTimer? {
+        shard.work.timers[firing.item].flatMap { $0.serial == firing.serial ? $0 : nil }
+    }
+}

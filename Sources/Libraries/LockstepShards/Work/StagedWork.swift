@@ -1,0 +1,47 @@
+/// The work of the running keyed method. It takes effect when the method ends, unless the method's changes are undone.
+struct StagedWork {
+    enum Step {
+        case call(KeyCalls.Pending)
+        case effect([UInt8], KeyCalls.Sender)
+        case change(any Codable & Sendable, encoded: [UInt8], WorkOwners)
+        /// A change for some clients only, which the watchers of a key do not get.
+        case privateChange(any Codable & Sendable, clients: Set<SessionKey>)
+    }
+
+    /// The timers that the method has set, and nil for those that it has cancelled.
+    var timers: [KeyItem: KeyTimer?] = [:]
+    var steps: [Step] = []
+
+    var isEmpty: Bool { timers.isEmpty && steps.isEmpty }
+}
+
+/// The keys to which the work of the running code belongs.
+struct WorkOwners {
+    /// The positions of the keys, in ascending order.
+    let keys: [UInt64]
+    /// The encoded key of a ``KeyedActor``.
+    var actorKey: [UInt8]?
+
+    /// Returns the name of a named timer in its table. Two keys may share a position, so the key itself is part of the name.
+    func item(ofTimer name: String) -> KeyItem {
+        KeyItem(owner: keys[0], number: FNV1a.hash64((actorKey ?? []) + name.utf8))
+    }
+}
+
+extension ShardUpdate {
+    /// Lets the work of a keyed method take effect.
+    func commit(_ staged: StagedWork) throws {
+        for (item, timer) in staged.timers { shard.work.timers[item] = timer }
+        for step in staged.steps {
+            switch step {
+            case .call(let call): try leave(call)
+            case .effect(let effect, let sender): leave(effect: effect, of: sender)
+            case .change(let change, let encoded, let owners):
+                system.publishToGroup(change, to: nil)
+                for key in owners.keys { publish(encoded, for: key, actorKey: owners.actorKey) }
+            case .privateChange(let change, let clients): system.publishToGroup(change, to: clients)
+            }
+        }
+        if !staged.timers.isEmpty { try planWakeUp() }
+    }
+}
