@@ -8,11 +8,10 @@ protocol ShardLinks: Sendable {
     /// Returns the shard of each slot, as the map knows it.
     func layout(by deadline: Int64) async throws -> SlotLayout
 
-    /// Returns the executor from which a shard is called fastest.
-    func executor(for shard: Int) -> (any TaskExecutor)?
-
-    /// Returns when a shard can be called.
-    nonisolated(nonsending) func open(_ shard: Int) async throws
+    /// Returns when a shard can be called. On a member the result is the shard's group, which stays valid. In a client it is nil,
+    /// because sessions end.
+    @discardableResult
+    nonisolated(nonsending) func open(_ shard: Int) async throws -> Group<DynamicActor>?
 
     nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
         -> [ReplyOutcome]
@@ -147,21 +146,15 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         }
     }
 
-    func executor(for shard: Int) -> (any TaskExecutor)? {
-        guard case .open(let group, _) = entries.withLock({ $0[shard] }) else { return nil }
-        return group.executor
+    @discardableResult
+    nonisolated(nonsending) func open(_ shard: Int) async throws -> Group<DynamicActor>? {
+        Group(ofMember: try await group(shard))
     }
-
-    nonisolated(nonsending) func open(_ shard: Int) async throws { _ = try await group(shard) }
 
     nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
         -> [ReplyOutcome]
     {
-        try await withGroup(shard) { group in
-            var group = group
-            group.timeout = max(0, deadline - now())
-            return try await group.run(calls)
-        }
+        try await withGroup(shard) { try await $0.ending(by: deadline).run(calls) }
     }
 
     nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome] {
@@ -173,6 +166,13 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 }
 
 extension Group {
+    /// Returns the group with the time limit that is left until a deadline.
+    func ending(by deadline: Int64) -> Group {
+        var group = self
+        group.timeout = max(0, deadline - now())
+        return group
+    }
+
     /// Runs a query of the shard itself.
     nonisolated(nonsending) func ask<Answer: Decodable>(_ method: ShardMethod, _ argument: some Encodable) async throws
         -> Answer

@@ -6,6 +6,8 @@ import Synchronization
 /// Each shard has a lane with one batch on its way; the calls that wait meanwhile form the next batch. Calls that name the same slot run
 /// in the order in which they were submitted. For that, all unsent calls of a slot are in one lane, and a call with several slots
 /// waits at a gate for each slot.
+///
+/// On a member, a caller that waits for its outcome and finds the lane idle sends its call itself, without a batch or a further task.
 final class ShardRouter: Sendable {
     /// The number of calls without an outcome from which callers wait. It bounds the memory of a fast pipeline.
     private static let callsMax = 1 << 15
@@ -50,6 +52,8 @@ final class ShardRouter: Sendable {
 
     /// The calls for one shard.
     private struct Lane {
+        /// The shard's group; nil before the first batch, and always in a client.
+        var group: Group<DynamicActor>?
         /// The calls for the next batches.
         var waiting: Deque<Routed> = []
         /// The batch that is on its way.
@@ -59,7 +63,7 @@ final class ShardRouter: Sendable {
         var postponed: [Int64: Routed] = [:]
         /// The tickets whose outcomes this process has, and the shard may drop.
         var fetched: [Int64] = []
-        /// True while a task sends the lane's batches.
+        /// True while a task sends the lane's batches, or a caller sends its own call.
         var isSending = false
         /// True while a task asks for the outcomes of the postponed calls.
         var isPolling = false
@@ -94,9 +98,14 @@ final class ShardRouter: Sendable {
         var bytes = 0
         /// The reply that callers wait for until there is room for more calls; nil if no caller waits.
         var room: PendingReply?
+        /// The alarm stays set when the last call ends, because setting it starts a task.
         var alarm = DeadlineAlarm()
         /// The lanes that need a task.
-        var woken: [Int] = []
+        var woken: [(shard: Int, group: Group<DynamicActor>?)] = []
+
+        var hasRoom: Bool { calls < ShardRouter.callsMax && bytes < ShardRouter.bytesMax }
+
+        func hasGate(at slot: Int) -> Bool { !gates.isEmpty && gates[slot] != nil }
     }
 
     private let links: any ShardLinks
@@ -108,6 +117,8 @@ final class ShardRouter: Sendable {
         self.links = links
         ordersCalls = injectedBug != .pipeline
     }
+
+    deinit { state.withLock { $0.alarm.clear() } }
 
     // MARK: - The owners of slots
 
@@ -135,6 +146,7 @@ final class ShardRouter: Sendable {
     nonisolated(nonsending) func submit(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
         -> PendingReply
     {
+        try keys.check()
         let slots = keys.others.isEmpty || !ordersCalls ? [] : keys.sorted.map(Slot.of).withoutRepeats
         let routed = Routed(call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline)
         while true {
@@ -150,8 +162,8 @@ final class ShardRouter: Sendable {
 
     private func admit(_ routed: Routed, _ state: inout State) -> Admission {
         guard !state.owners.isEmpty else { return .needsLayout }
-        state.alarm.set(by: routed.deadline, { self.expire() })
-        guard state.calls < Self.callsMax, state.bytes < Self.bytesMax else {
+        setAlarm(by: routed.deadline, &state)
+        guard state.hasRoom else {
             let room = state.room ?? PendingReply(onCancel: .waitsOn)
             state.room = room
             return .needsRoom(room)
@@ -168,16 +180,17 @@ final class ShardRouter: Sendable {
         let (result, woken) = state.withLock { state in
             (body(&state), state.woken.isEmpty ? nil : exchange(&state.woken, with: []))
         }
+        guard let woken else { return result }
         // Detached, so that the calls of other tasks do not get the tracing context of this one.
-        for shard in woken ?? [] {
-            Task.detached(executorPreference: links.executor(for: shard)) { await self.sendAll(to: shard) }
+        for (shard, group) in woken {
+            Task.detached(executorPreference: group?.executor) { await self.sendAll(to: shard, through: group) }
         }
         return result
     }
 
     private func add(_ routed: Routed, _ state: inout State) {
         if routed.slots.isEmpty {
-            if !state.gates.isEmpty, state.gates[routed.slot] != nil {
+            if state.hasGate(at: routed.slot) {
                 state.gates[routed.slot]?.calls.append(routed)
                 return
             }
@@ -213,17 +226,16 @@ final class ShardRouter: Sendable {
     }
 
     private func wake(_ shard: Int, _ state: inout State) {
-        if !exchange(&state.lanes[shard].isSending, with: true) { state.woken.append(shard) }
+        if !exchange(&state.lanes[shard].isSending, with: true) {
+            state.woken.append((shard, state.lanes[shard].group))
+        }
     }
 
     /// Forgets a call that has an outcome, or whose caller has given up.
     private func finish(_ routed: Routed, _ state: inout State) {
         state.calls -= 1
         state.bytes -= routed.call.arguments.count
-        if routed.slots.isEmpty {
-            state.passed[routed.slot] -= 1
-            if !state.gates.isEmpty, state.passed[routed.slot] == 0 { advanceGate(of: routed.slot, &state) }
-        }
+        if routed.slots.isEmpty { leave(routed.slot, &state) }
         for slot in routed.slots {
             state.gates[slot]?.calls.removeFirst()
             state.gates[slot]?.isOpen = false
@@ -231,17 +243,90 @@ final class ShardRouter: Sendable {
         }
         // Waiting callers go on at half of the limits, so that they are not woken for each single call.
         if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
-        if state.calls == 0 { state.alarm.clear() }
     }
 
-    // MARK: - Sending
+    /// Notes the end of a call that has only one slot.
+    private func leave(_ slot: Int, _ state: inout State) {
+        state.passed[slot] -= 1
+        if !state.gates.isEmpty, state.passed[slot] == 0 { advanceGate(of: slot, &state) }
+    }
+
+    // MARK: - Calls that their callers send
+
+    /// Does the same as ``submit(_:_:by:)`` for a caller that waits for the reply next.
+    nonisolated(nonsending) func run(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
+        -> PendingReply
+    {
+        try keys.check()
+        let slot = keys.firstSlot
+        // A batch has no tracing context, and a method must not see one only at times.
+        let mayTravelAlone = keys.others.isEmpty && CallBaggage.current() == nil
+        guard mayTravelAlone, let (shard, group) = state.withLock({ takeIdleLane(for: slot, &$0) }) else {
+            return try await submit(call, keys, by: deadline)
+        }
+        return try await sendAlone(call, of: slot, to: shard, through: group, by: deadline)
+    }
+
+    /// Gives the lane of a slot to one call; nil if the call has to wait, or the lane has no group.
+    private func takeIdleLane(for slot: Int, _ state: inout State) -> (Int, Group<DynamicActor>)? {
+        guard !state.owners.isEmpty, state.hasRoom, !state.hasGate(at: slot) else { return nil }
+        let shard = Int(state.owners[slot])
+        guard shard < state.lanes.count, !state.lanes[shard].isSending, let group = state.lanes[shard].group else {
+            return nil
+        }
+        state.lanes[shard].isSending = true
+        state.passed[slot] += 1
+        return (shard, group)
+    }
+
+    /// Sends the call that has taken a lane, and gives the lane back. The function leaves the caller's actor, so that other work of
+    /// that actor cannot hold up the lane.
+    @concurrent
+    private func sendAlone(
+        _ call: EncodedCall, of slot: Int, to shard: Int, through group: Group<DynamicActor>, by deadline: Int64
+    ) async throws -> PendingReply {
+        defer {
+            change { state in
+                state.lanes[shard].isSending = false
+                leave(slot, &state)
+                if !state.lanes[shard].waiting.isEmpty || !state.lanes[shard].fetched.isEmpty { wake(shard, &state) }
+            }
+        }
+        let reply = try await group.ending(by: deadline).reply(toUpdate: call)
+        guard let failure = reply.failure else { return reply }
+        // The shard may have redirected or postponed the call, which goes on as if it had been a batch.
+        let routed = Routed(call, slot: slot, slots: [], deadline: deadline)
+        state.withLock { state in
+            setAlarm(by: deadline, &state)
+            state.calls += 1
+            state.bytes += call.arguments.count
+            state.passed[slot] += 1
+            state.lanes[shard].sent = [routed]
+        }
+        note(
+            [ReplyOutcome(error: Self.error(forCallsAfter: failure, at: shard)).portable(in: links.referenceScope)],
+            from: shard)
+        return routed.reply
+    }
+
+    // MARK: - Batches
 
     /// Sends the batches of a lane, one after the other, until the lane is empty.
-    private func sendAll(to shard: Int) async {
+    private func sendAll(to shard: Int, through group: Group<DynamicActor>?) async {
         while true {
             // Until the shard is open, the calls count as unsent.
             var failure: (any Error)?
-            do { try await links.open(shard) } catch { failure = error }
+            do {
+                if group == nil, let opened = try await links.open(shard) {
+                    // A new task goes on, on the group's poller.
+                    return change { state in
+                        state.lanes[shard].group = opened
+                        state.woken.append((shard, opened))
+                    }
+                }
+            } catch {
+                failure = error
+            }
             guard let (calls, fetched) = change({ takeBatch(for: shard, &$0) }) else { return }
             let outcomes: [ReplyOutcome]
             if let failure {
@@ -251,7 +336,7 @@ final class ShardRouter: Sendable {
                     // The task is detached, so nothing cancels the pause.
                     try? await sleep(for: pause)
                 }
-                outcomes = await send(calls, forgetting: fetched, to: shard)
+                outcomes = await send(calls, forgetting: fetched, to: shard, through: group)
             }
             note(outcomes, from: shard)
         }
@@ -268,6 +353,7 @@ final class ShardRouter: Sendable {
     /// Returns the calls of a lane's next batch, with the tickets to forget; nil if its task may end.
     private func takeBatch(for shard: Int, _ state: inout State) -> ([Routed], [Int64])? {
         var calls = [Routed]()
+        calls.reserveCapacity(min(state.lanes[shard].waiting.count, state.lanes[shard].window.calls))
         var bytes = 0
         while bytes < CallList.usualBytes, calls.count < state.lanes[shard].window.calls,
             let next = state.lanes[shard].waiting.popFirst()
@@ -286,33 +372,48 @@ final class ShardRouter: Sendable {
     }
 
     /// Sends a batch, and returns an outcome for each call. If one call may have failed the batch, each call is sent alone.
-    private func send(_ calls: [Routed], forgetting tickets: [Int64], to shard: Int) async -> [ReplyOutcome] {
+    private func send(
+        _ calls: [Routed], forgetting tickets: [Int64], to shard: Int, through group: Group<DynamicActor>?
+    ) async -> [ReplyOutcome] {
         do {
             var list = CallList()
             for routed in calls { list.append(routed.call) }
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
             let deadline = calls.lazy.map(\.deadline).max() ?? Self.forgetTimeout.deadline
-            return Array(try await links.run(list, at: shard, by: deadline).prefix(calls.count))
+            var outcomes =
+                if let group { try await group.ending(by: deadline).run(list) } else {
+                    try await links.run(list, at: shard, by: deadline)
+                }
+            if !tickets.isEmpty { outcomes.removeLast() }
+            for index in outcomes.indices where outcomes[index].error != nil {
+                outcomes[index] = outcomes[index].portable(in: links.referenceScope)
+            }
+            return outcomes
         } catch let error as LockstepError
             where calls.count > 1 && (error.mayConcernOneCall || error.code == .messageTooLarge)
         {
             var outcomes: [ReplyOutcome] = []
             for routed in calls {
-                outcomes += await send([routed], forgetting: outcomes.isEmpty ? tickets : [], to: shard)
+                outcomes += await send([routed], forgetting: outcomes.isEmpty ? tickets : [], to: shard, through: group)
             }
             return outcomes
         } catch {
-            // The identity of the batch says nothing about one of its calls.
-            var error = (error as? LockstepError).map { LockstepError($0.code, $0.message, cause: $0.cause) } ?? error
-            // A client has tried the other members too, so the refusal of the last one would mislead.
-            if let refusal = error as? LockstepError, refusal.code == .notReplica {
-                error = LockstepError(
-                    .notExecuted,
-                    "No replica of shard \(shard) took the call before its deadline. `lockstep status` shows why.",
-                    cause: refusal)
-            }
-            return calls.map { _ in ReplyOutcome(error: error) }
+            return Array(
+                repeating: ReplyOutcome(error: Self.error(forCallsAfter: error, at: shard)), count: calls.count)
         }
+    }
+
+    /// Returns the error for the calls of a message that has failed.
+    private static func error(forCallsAfter failure: any Error, at shard: Int) -> any Error {
+        guard let failure = failure as? LockstepError, failure.code != .methodThrew else { return failure }
+        // The identity of the message says nothing about a call, which the shard may have redirected.
+        let error = LockstepError(failure.code, failure.message, cause: failure.cause)
+        guard error.code == .notReplica else { return error }
+        // A client has tried the other members too, so the refusal of the last one would mislead.
+        return LockstepError(
+            .notExecuted,
+            "No replica of shard \(shard) took the call before its deadline. `lockstep status` shows why.",
+            cause: error)
     }
 
     /// Answers, postpones or redirects each call of the batch that a shard has answered.
@@ -342,7 +443,7 @@ final class ShardRouter: Sendable {
             return (finished, needsPolling)
         }
         for (routed, outcome) in finished { routed.reply.answer(with: outcome) }
-        if startsPolling { Task { await pollAll(at: shard) } }
+        if startsPolling { Task.detached { await self.pollAll(at: shard) } }
     }
 
     // MARK: - Postponed calls
@@ -415,6 +516,11 @@ final class ShardRouter: Sendable {
         "The call was sent, and had no outcome before its deadline. It may still run. `lockstep status` shows whether a shard is suspended."
     )
 
+    private func setAlarm(by deadline: Int64, _ state: inout State) {
+        // While a call has no outcome, a task of some lane retains the router.
+        state.alarm.set(by: deadline, { [weak self] in self?.expire() })
+    }
+
     /// Fails the calls whose deadlines have passed, and sets the alarm for the next deadline.
     private func expire() {
         let present = now()
@@ -439,7 +545,7 @@ final class ShardRouter: Sendable {
                 }
             }
             state.alarm.clear()
-            if next < .max { state.alarm.set(by: max(next, present + Self.alarmSpacing), { self.expire() }) }
+            if next < .max { setAlarm(by: max(next, present + Self.alarmSpacing), &state) }
             state.room.take()?.succeed(())
             return late
         }

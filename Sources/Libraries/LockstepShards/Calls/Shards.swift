@@ -107,14 +107,15 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func update<Result: Codable & Sendable>(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try await submit(EncodedCall(method, arguments), keys).value()
+        try await router.run(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout)).value()
     }
 
     /// Runs an update that has no result.
     public nonisolated(nonsending) func update(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
-        try await submit(EncodedCall(method, arguments), keys).value(as: Void.self)
+        try await router.run(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout)).value(
+            as: Void.self)
     }
 
     /// Sends an update, and returns as soon as it has its place among this process's calls for its keys.
@@ -131,14 +132,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     ) async throws -> PendingReply {
         // A task that only begins calls never suspends, and would keep its thread from the router's tasks.
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
-        return try await submit(EncodedCall(method, arguments), keys)
-    }
-
-    private nonisolated(nonsending) func submit(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64? = nil)
-        async throws -> PendingReply
-    {
-        try keys.check()
-        return try await router.submit(call, keys, by: deadline ?? coarseDeadline(after: timeout))
+        return try await router.submit(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout))
     }
 
     /// Runs a query in the shard of its keys. If these are not all free in one shard, the query runs like an update.
@@ -167,7 +161,13 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         let attempts = 4
         for _ in 0..<attempts {
             do {
-                return try await groups.withGroup(shard) { try await ask(limited($0, by: deadline)) }
+                return try await groups.withGroup(shard) { group in
+                    let group = limited(group, by: deadline)
+                    guard let reply = try await group.reply(toQuery: method, arguments) else {
+                        return try await ask(group)
+                    }
+                    return try await reply.portableValue(in: groups.referenceScope)
+                }
             } catch let redirection as Redirection {
                 guard case .moved(let owner) = redirection, (0..<ShardMap.shardsMax).contains(owner) else { break }
                 router.note(slot, movedTo: owner)
@@ -176,7 +176,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         }
         let read = try ShardMethod.read.call(OrderedQuery(call: EncodedCall(method, arguments), keys: keys.sorted))
         do {
-            return try await submit(read, keys, by: deadline).value()
+            return try await router.submit(read, keys, by: deadline).value()
         } catch let error as LockstepError where error.code == .outcomeUnknown {
             try Task.checkCancellation()
             throw LockstepError(
@@ -185,9 +185,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 
     private func limited(_ group: Group<Replica>, by deadline: Int64) -> Group<Replica> {
-        var group = Replica.Handle(group).reading(consistency).group
-        group.timeout = max(0, deadline - now())
-        return group
+        Replica.Handle(group).reading(consistency).group.ending(by: deadline)
     }
 
     /// Runs an update without keys in every shard, and returns the results by index. The shards run it independently of each other.
@@ -200,7 +198,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         list.append(try EncodedCall(method, arguments))
         let deadline = now().deadline(after: timeout)
         return try await Self.concurrently(Array(0..<groupCount)) { [groups, list] in
-            try await groups.run(list, at: $0, by: deadline)[0].value()
+            try await groups.run(list, at: $0, by: deadline)[0].portable(in: groups.referenceScope).value()
         }
     }
 

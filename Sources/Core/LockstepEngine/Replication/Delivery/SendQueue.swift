@@ -478,8 +478,13 @@ package final class SendQueue: Sendable {
     package nonisolated(nonsending) func outcome<Value: Sendable>(
         of reply: PendingReply, as type: Value.Type = Value.self
     ) async throws -> Value {
-        if !reply.isAnswered, poller.isOnThread { _ = poller.turn(shard, until: reply) }
+        turnIfOnPoller(until: reply)
         return try await reply.value()
+    }
+
+    @inline(__always)
+    func turnIfOnPoller(until reply: PendingReply) {
+        if !reply.isAnswered, poller.isOnThread { _ = poller.turn(shard, until: reply) }
     }
 
     /// Withdraws a claim's messages from `index` on; the earlier messages are sent.
