@@ -22,12 +22,18 @@ let package = Package(
             dependencies: [.product(name: "Lockstep", package: "lockstep")],
             swiftSettings: swiftSettings
         ),
+        .executableTarget(
+            name: "Keys",
+            dependencies: [.product(name: "LockstepShards", package: "lockstep")],
+            swiftSettings: swiftSettings
+        ),
         .target(name: "CAllocations"),
         .executableTarget(
             name: "Allocations",
             dependencies: [
                 "CAllocations",
                 .product(name: "Lockstep", package: "lockstep"),
+                .product(name: "LockstepShards", package: "lockstep"),
                 .product(name: "LockstepTesting", package: "lockstep"),
             ],
             swiftSettings: swiftSettings

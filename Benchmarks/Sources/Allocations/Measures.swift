@@ -31,6 +31,7 @@ struct Measures {
             },
         ]
         results += try await typedUpdates(on: nodes)
+        results += try await KeyedMeasures.all(on: nodes)
         return results
     }
 

@@ -1,0 +1,57 @@
+import Glibc
+import LockstepShards
+
+/// Measures calls by key, references and idle actors, with all nodes in this process.
+@main
+enum KeysCommand {
+    private static let usage = """
+        usage: Keys calls | actors | references [CALLS]
+               Keys memory-of-actors | memory-of-map [CARTS]
+        """
+
+    static func main() async throws {
+        let arguments = CommandLine.arguments.dropFirst()
+        let count = arguments.dropFirst().first.map { Int($0) ?? 0 }
+        if let count, count < 1000 { fail("The number must be at least 1000.\n\(usage)") }
+        switch arguments.first {
+        case "calls": try await withNodes(3) { try await measureCalls(count ?? 2_000_000, on: $0) }
+        case "actors": try await withNodes(3) { try await measureActors(count ?? 2_000_000, on: $0) }
+        case "references": try await withNodes(3) { try await measureReferences(count ?? 100_000, on: $0) }
+        case "memory-of-actors": try await withNodes(1) { try await measureIdleActors(count ?? 5_000_000, on: $0) }
+        case "memory-of-map": try await withNodes(1) { try await measureMapEntries(count ?? 5_000_000, on: $0) }
+        default: fail(usage)
+        }
+    }
+
+    private static func fail(_ message: String) -> Never {
+        print(message)
+        exit(2)
+    }
+
+    @concurrent
+    private static func withNodes(_ count: Int, _ body: @Sendable ([Node]) async throws -> Void) async throws {
+        let cluster = "keys-\(UInt64.random(in: 0 ... .max))"
+        let key = ClusterKey.secret((0..<32).map { _ in .random(in: 0 ... .max) })
+        let joins = (0..<count).map { index in
+            Task {
+                var configuration = NodeConfiguration(cluster: cluster, name: "node-\(index)", expecting: count)
+                configuration.key = key
+                // The nodes share the cores, and a starved node must not count as failed.
+                configuration.failureTimeout = .seconds(10)
+                return try await Node.join(configuration)
+            }
+        }
+        var nodes: [Node] = []
+        for join in joins { nodes.append(try await join.value) }
+        try await body(nodes)
+        for node in nodes { await node.leave() }
+    }
+}
+
+extension [Node] {
+    /// Hosts an actor on each node, and returns the handle of the first node.
+    func host<Handle>(_ host: (Node) async throws -> Handle) async throws -> Handle {
+        for node in dropFirst() { _ = try await host(node) }
+        return try await host(self[0])
+    }
+}
