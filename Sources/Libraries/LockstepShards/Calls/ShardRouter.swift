@@ -407,7 +407,8 @@ final class ShardRouter: Sendable {
     private static func error(forCallsAfter failure: any Error, at shard: Int) -> any Error {
         guard let failure = failure as? LockstepError, failure.code != .methodThrew else { return failure }
         // The identity of the message says nothing about a call, which the shard may have redirected.
-        let error = LockstepError(failure.code, failure.message, cause: failure.cause)
+        var error = LockstepError(failure.code, failure.message, cause: failure.cause)
+        error.followsAnEffect = failure.followsAnEffect
         guard error.code == .notReplica else { return error }
         // A client has tried the other members too, so the refusal of the last one would mislead.
         return LockstepError(
