@@ -204,6 +204,7 @@ let package = Package(
         .swift(
             "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .deque, .logging],
             isSimulated: true),
+        .swift("Core/LockstepCollections", ["LockstepBase"]),
         .swift(
             "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging],
             isSimulated: true),
@@ -223,12 +224,12 @@ let package = Package(
         .swift(
             "Core/Lockstep",
             [
-                "CLockstep", "LockstepControl", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepNetwork",
+                "CLockstep", "LockstepCollections", "LockstepControl", "LockstepEngine", "LockstepFabric",
+                "LockstepLog", "LockstepNetwork",
                 "LockstepProtocol", .crypto, .deque, .logging,
             ], isSimulated: true),
 
         // Libraries: what programs build from replicated actors.
-        .swift("Libraries/LockstepCollections", ["Lockstep"]),
         .swift("Libraries/LockstepCollectives", ["Lockstep"], isSimulated: true),
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
@@ -301,17 +302,20 @@ let package = Package(
             ]),
 
         // Lab: what only the developers of Lockstep need.
+        .swift("Lab/LockstepModels", ["LockstepTesting"], isSimulated: true),
         .swift(
             "Lab/LockstepSimulation",
             [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives",
-                "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepShards",
+                "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepModels", "LockstepProtocol",
+                "LockstepShards",
                 "LockstepTesting", .deque, .logging,
             ], isSimulated: true),
         .swift(
             "Lab/LockstepFleet",
             [
-                "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepFabric", "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepFabric", "LockstepModels",
+                "LockstepTesting",
                 .logging,
             ]),
         .program(
@@ -366,10 +370,10 @@ let package = Package(
             "Libraries/LockstepCoordinationTests",
             [
                 "Lockstep", "LockstepControl", "LockstepCoordination", "LockstepEngine", "LockstepLog",
-                "LockstepSimulation", "LockstepTesting",
+                "LockstepModels", "LockstepSimulation", "LockstepTesting",
             ]),
         .tests(
-            "Libraries/LockstepCollectionsTests",
+            "Core/LockstepCollectionsTests",
             ["Lockstep", "LockstepBase", "LockstepCollections", "LockstepEngine", "LockstepLog", "LockstepTesting"]),
         .tests(
             "Libraries/LockstepCollectivesTests",
@@ -383,7 +387,7 @@ let package = Package(
         .tests(
             "Libraries/LockstepByzantineTests",
             ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
-        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
+        .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",
             ["Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting", .nioCore],

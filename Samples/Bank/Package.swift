@@ -8,8 +8,7 @@ let package = Package(
         .executableTarget(
             name: "Bank",
             dependencies: [
-                .product(name: "Lockstep", package: "lockstep"),
-                .product(name: "LockstepCollections", package: "lockstep"),
+                .product(name: "Lockstep", package: "lockstep")
             ])
     ]
 )

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepTesting
 
 /// The cases: ways to send, each with as many messages, between nodes of one process.

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 
 /// A receiver that reads every byte, and knows how many messages have come.
 struct Tally: RawReceiver {

@@ -13,7 +13,7 @@ extension ActorDescription {
             + methods.flatMap { $0.lines { $0.kind == .update ? [] : ["", $0.onMemberMethod(of: target)] } }
         return """
             /// The queries and direct methods of the group, at one member alone.
-            \(access)func on(_ member: Lockstep.View.Member) -> \(type) { \(type)(\(target): self.group.on(member)) }
+            \(access)func on(_ member: Lockstep.ClusterView.Member) -> \(type) { \(type)(\(target): self.group.on(member)) }
 
             /// The queries and direct methods at the next replica in rank order, wrapping around; nil if there is
             /// no other replica.

@@ -19,7 +19,7 @@ final class DemoMeter: Sendable {
         var histogram = LatencyHistogram()
         var refused: UInt64 = 0
         var failures: UInt64 = 0
-        var view: View?
+        var view: ClusterView?
         var start: UInt64?
         var stop: UInt64?
     }
@@ -28,7 +28,7 @@ final class DemoMeter: Sendable {
 
     // MARK: - Recording
 
-    func enter(_ view: View) { figures.withLock { $0.view = view } }
+    func enter(_ view: ClusterView) { figures.withLock { $0.view = view } }
 
     func start() { figures.withLock { $0.start = Self.now } }
 
@@ -50,7 +50,7 @@ final class DemoMeter: Sendable {
     // MARK: - Reading
 
     /// The view that this member is in, once it is known.
-    var view: View? { figures.withLock { $0.view } }
+    var view: ClusterView? { figures.withLock { $0.view } }
 
     /// True until a failed call is recorded.
     var isFirstFailure: Bool { figures.withLock { $0.failures == 0 } }

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepModels
 import LockstepTesting
 
 /// The calls and answers of a fleet's clients, across all members.

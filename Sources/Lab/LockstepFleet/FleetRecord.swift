@@ -1,3 +1,4 @@
+import LockstepModels
 import LockstepTesting
 
 /// A call of a fleet's client, with its answers.

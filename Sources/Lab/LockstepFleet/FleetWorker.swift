@@ -142,7 +142,7 @@ package struct FleetWorker {
     }
 
     /// Grows the state to its configured size, on the first member of the first view only.
-    private func fill(_ ledger: FleetLedger.Handle, _ view: View) async throws {
+    private func fill(_ ledger: FleetLedger.Handle, _ view: ClusterView) async throws {
         guard view.number == 1, view.rank == 0 else { return }
         for start in stride(from: 0, to: state, by: Self.fillStep) {
             try await ledger.fill(min(Self.fillStep, state - start), of: state)

@@ -24,7 +24,7 @@ extension NodeStatus {
     }
 }
 
-extension MirrorStatus {
+extension NodeStatus.Mirror {
     fileprivate var json: JSONObject {
         [
             "fence": "\(policy)", "isConnected": isConnected, "lagSeconds": lagSeconds, "lagBytes": lagBytes,
@@ -33,7 +33,7 @@ extension MirrorStatus {
     }
 }
 
-extension FailureTolerance {
+extension GroupStatus.FailureTolerance {
     fileprivate var json: JSONObject {
         [
             "failures": failures, "limitingGroup": limitingGroup.map { $0.name },
@@ -80,7 +80,7 @@ extension NodeStatus.Member {
     }
 }
 
-extension ViewChangeReport {
+extension ClusterView.ChangeReport {
     fileprivate var json: JSONObject {
         [
             "view": view,
@@ -98,13 +98,13 @@ extension ViewChangeReport {
     }
 }
 
-extension ViewChangeReport.Accusation {
+extension ClusterView.ChangeReport.Accusation {
     fileprivate var json: JSONObject {
         ["accuser": accuser, "accused": accused, "reason": reason.rawValue]
     }
 }
 
-extension ViewChangeReport.Step {
+extension ClusterView.ChangeReport.Step {
     fileprivate var json: JSONObject {
         ["phase": phase.rawValue, "milliseconds": after / .milliseconds(1)]
     }
@@ -223,7 +223,7 @@ extension GroupStatus.SlowMember {
     }
 }
 
-extension Divergence {
+extension GroupStatus.Divergence {
     fileprivate var json: JSONObject {
         [
             "member": member,

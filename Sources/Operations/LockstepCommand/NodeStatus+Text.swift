@@ -128,7 +128,7 @@ extension NodeStatus.Mode {
     }
 }
 
-extension ViewChangeReport {
+extension ClusterView.ChangeReport {
     fileprivate var text: String {
         let accused = accusations.map { "    \($0.accuser) did not hear \($0.accused) (\($0.reason.rawValue))\n" }
         return "  \(self)\n" + accused.joined()
@@ -233,7 +233,7 @@ extension NodeStatus.Group {
     }
 }
 
-extension MirrorStatus {
+extension NodeStatus.Mirror {
     fileprivate var text: String {
         let lag = lagSeconds < 10 ? "\(Int(lagSeconds * 1000)) ms" : "\(Int(lagSeconds)) s"
         let notes = [obstacle, lacksWitness ? "The witness grants no lease." : nil, refusal].compactMap(\.self)

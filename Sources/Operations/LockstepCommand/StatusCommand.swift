@@ -53,7 +53,7 @@ struct StatusCommand: ParsableCommand {
     /// Returns the reason why a running node has no status, as between an exclusion and its return.
     private func absence(of address: StatusAddress) -> LockstepError? {
         // The caller reports a node that does not answer.
-        let problems = (try? NodeProblem.all(at: address)) ?? []
+        let problems = (try? NodeReport.Problem.all(at: address)) ?? []
         guard let problem = problems.first(where: { $0.topic == .node && $0.severity == .failure }) else { return nil }
         return LockstepError(
             .notMember, "The node \"\(address.node)\" does not serve. \(problem.text) \(problem.advice)")

@@ -2,15 +2,15 @@ import Lockstep
 
 extension Mirroring {
     /// Creates the setting for a mirror with the given fence.
-    public init(_ policy: MirrorPolicy) { self.init(policy: policy, module: NodeModule(PrimaryServer())) }
+    public init(_ policy: Mirroring.Policy) { self.init(policy: policy, module: NodeModule(PrimaryServer())) }
 
-    /// Returns the setting for a mirror that is fenced by `MirrorPolicy.witness(_:)`.
+    /// Returns the setting for a mirror that is fenced by `Mirroring.Policy.witness(_:)`.
     public static func witness(_ address: NodeAddress) -> Mirroring { Mirroring(.witness(address)) }
 
-    /// The setting for a mirror that is fenced by `MirrorPolicy.stopWithMirror`.
+    /// The setting for a mirror that is fenced by `Mirroring.Policy.stopWithMirror`.
     public static let stopWithMirror = Mirroring(.stopWithMirror)
 
-    /// The setting for a mirror with `MirrorPolicy.noFence`.
+    /// The setting for a mirror with `Mirroring.Policy.noFence`.
     public static let noFence = Mirroring(.noFence)
 }
 

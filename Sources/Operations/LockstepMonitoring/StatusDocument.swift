@@ -12,7 +12,7 @@ struct StatusDocument: Encodable {
     private let notReady: String?
     private let view: UInt64?
     private let clients: Int
-    private let problems: [NodeProblem]
+    private let problems: [NodeReport.Problem]
     private let tolerance: Tolerance?
     private let members: [Member]
     private let quarantines: [QuarantinedNode]
@@ -22,13 +22,13 @@ struct StatusDocument: Encodable {
     private let groups: [Group]
     private let disk: Disk?
     private let mirror: Mirror?
-    private let locks: [LockStatus]
+    private let locks: [NodeStatus.Lock]
     private let gauges: [Gauges]
     private let resources: [Resource]
 
     private struct Gauges: Encodable {
         let group: String
-        let table: GaugeTable
+        let table: NodeStatus.GaugeTable
     }
 
     init(_ report: NodeReport) {
@@ -123,9 +123,9 @@ struct StatusDocument: Encodable {
         let replicas: [String]
         let latency: Histogram?
         let delayedBy: [Delay]
-        let log: GroupReport.Log?
+        let log: NodeReport.Group.Log?
 
-        init(_ group: GroupReport) {
+        init(_ group: NodeReport.Group) {
             name = group.name
             reason = group.reason
             poller = group.poller

@@ -55,9 +55,12 @@ package enum Formats {
         return labels.located.isValid ? labels : nil
     }
 
-    static let pollers = SettingFormat<PollerPlan>(form: "`automatic`, a count, or `numa:NODE,…`") { text in
-        if let nodes = text.after("numa:") { return list(nodes) { Int($0) }.map(PollerPlan.numaNodes) }
-        return text == "automatic" ? .automatic : Int(text).map(PollerPlan.count)
+    static let pollers = SettingFormat<NodeConfiguration.PollerPlan>(form: "`automatic`, a count, or `numa:NODE,…`") {
+        text in
+        if let nodes = text.after("numa:") {
+            return list(nodes) { Int($0) }.map(NodeConfiguration.PollerPlan.numaNodes)
+        }
+        return text == "automatic" ? .automatic : Int(text).map(NodeConfiguration.PollerPlan.count)
     }
 
     static let fabric = SettingFormat<FabricChoice>(form: "`auto`, `sharedMemory`, `tcp` or `verbs[:DEVICE[:PORT]]`") {

@@ -42,7 +42,7 @@ final class Server {
 
     /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
     func waitUntilLoaded(_ namespace: Namespace) async throws {
-        let isLoading = { (group: GroupReport) in
+        let isLoading = { (group: NodeReport.Group) in
             group.state == .restoring
                 || group.name.hasPrefix("\(namespace.name)/") && [.recovering, .busy].contains(group.state)
         }

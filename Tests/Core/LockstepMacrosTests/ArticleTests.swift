@@ -18,7 +18,8 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",
                 "SharedValues.md",
             ].map { try Article($0, of: "Libraries/LockstepCoordination") }
-            + ["LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepShards", "LockstepTesting"]
+            + [Article("LockstepCollections.md", of: "Core/LockstepCollections")]
+            + ["LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepTesting"]
             .map { try Article("\($0).md", of: "Libraries/\($0)") }
             + ["LockstepFiles", "LockstepPipelines", "LockstepStore", "LockstepStreams"]
             .map { try Article("\($0).md", of: "Services/\($0)") }

@@ -75,7 +75,7 @@ struct HandleTests {
 
     @Test("A handle can address one member with `on` or `next`")
     func callsOneMember() {
-        let _: (Porter.Handle, View.Member) async throws -> Int = { porter, member in
+        let _: (Porter.Handle, ClusterView.Member) async throws -> Int = { porter, member in
             try await porter.on(member).drop()
             _ = try await porter.next?.load(Porter.OnMember()).target
             _ = try await porter.on(member).target + porter.target
@@ -84,7 +84,7 @@ struct HandleTests {
             _ = try await porter.all.carry("a").map { try $0.value }
             return try await porter.on(member).carry("a", to: 2)
         }
-        let _: (Shelf.Handle, View.Member) async throws -> Int? = { shelf, member in
+        let _: (Shelf.Handle, ClusterView.Member) async throws -> Int? = { shelf, member in
             _ = try await shelf.reading(.local).on(member).quantity(of: "bolt")
             return try await shelf.next?.total
         }

@@ -50,11 +50,11 @@ struct CutOffTests {
     }
 
     /// Returns a view from which these former replicas are gone.
-    private func view(without gone: [View.Member], areSilent: Bool) -> GroupView? {
-        let change = View.Change(
+    private func view(without gone: [ClusterView.Member], areSilent: Bool) -> GroupView? {
+        let change = ClusterView.Change(
             time: Timestamp(nanoseconds: 0), joined: [], left: [], failed: areSilent ? [] : gone,
             silent: areSilent ? gone : [])
-        let view = View(number: 2, members: [], rank: 0, change: change)
+        let view = ClusterView(number: 2, members: [], rank: 0, change: change)
         return GroupView(view, [], former: Set(gone.map(\.incarnation)))
     }
 

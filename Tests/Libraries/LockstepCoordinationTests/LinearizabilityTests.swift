@@ -1,3 +1,4 @@
+import LockstepModels
 import LockstepTesting
 import Testing
 

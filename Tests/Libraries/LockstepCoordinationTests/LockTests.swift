@@ -40,7 +40,7 @@ struct LockTests {
         try await withCoordinations(of: 2) { coordinations, nodes in
             let hold = try await coordinations[0].lock("x").acquire()
             async let second: Void = coordinations[1].lock("x").withLock { _ in }
-            let expected = LockStatus(name: "lock/x", capacity: 1, holders: ["a"], waiters: ["b"], waiting: 1)
+            let expected = NodeStatus.Lock(name: "lock/x", capacity: 1, holders: ["a"], waiters: ["b"], waiting: 1)
             while await nodes[0].report().locks != [expected] {
                 try await Task.sleep(for: .milliseconds(50))
             }

@@ -32,7 +32,7 @@ struct StatusTextTests {
         }
         var status = NodeStatus(
             cluster: "shop", began: nil, view: 1, rank: 0, members: members, changes: [], pollers: [], rdma: nil,
-            groups: [], tolerance: FailureTolerance(failures: 1, limitingGroup: nil))
+            groups: [], tolerance: GroupStatus.FailureTolerance(failures: 1, limitingGroup: nil))
         #expect(status.text().contains("the cluster tolerates 1 more failure\n"))
         #expect(try status.json.line().hasMembers(#""tolerance":{"failures":1,"limitingGroup":null}"#))
         status.hearsMajority = false

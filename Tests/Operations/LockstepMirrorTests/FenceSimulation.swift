@@ -31,7 +31,7 @@ final class FenceSimulation {
 
     private static let stepNanoseconds: Int64 = 250_000_000
     private static let witnessAddress = NodeAddress("witness", port: 7400)
-    private static let policies: [MirrorPolicy] = [
+    private static let policies: [Mirroring.Policy] = [
         .witness(witnessAddress), .witness(witnessAddress), .stopWithMirror, .noFence,
     ]
 
@@ -193,23 +193,23 @@ final class FenceSimulation {
 ///
 /// `@unchecked Sendable`: one thread runs the whole simulation.
 private final class FencedNode: PrimaryNode, @unchecked Sendable {
-    let policy: MirrorPolicy
+    let policy: Mirroring.Policy
     let logger = Logger(label: "node") { _ in SwiftLogNoOpLogHandler() }
     let configuration: NodeConfiguration
-    let view: View
+    let view: ClusterView
     let bytesWritten = 0
     private(set) var manifest: Manifest
     private(set) var fenceEnd = Int64.min
 
     var name: String { configuration.name }
 
-    init(_ manifest: Manifest, policy: MirrorPolicy, incarnation: UInt64) {
+    init(_ manifest: Manifest, policy: Mirroring.Policy, incarnation: UInt64) {
         self.manifest = manifest
         self.policy = policy
         configuration = NodeConfiguration(cluster: manifest.owner.cluster, name: manifest.owner.node, expecting: 1)
-        let member = View.Member(
+        let member = ClusterView.Member(
             name: manifest.owner.node, rank: 0, incarnation: incarnation, processID: 0, regionSize: 0, peer: Peer(0))
-        view = View(number: incarnation, members: [member], rank: 0)
+        view = ClusterView(number: incarnation, members: [member], rank: 0)
     }
 
     func setFence(until end: Int64, refusal: LockstepError?) { fenceEnd = end }

@@ -43,7 +43,7 @@ distributed actor Accounts {
 final class Regions {
     private static let logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
 
-    var policy = MirrorPolicy.noFence
+    var policy = Mirroring.Policy.noFence
     var options = GroupOptions(durability: .everyMember)
     private(set) var nodes: [Node] = []
     private(set) var running: Task<Void, any Error>?

@@ -51,7 +51,7 @@ struct FormatTests {
     @Test("A quarantine and a slow member are in the metrics, the problems and the data of the page")
     func demotions() throws {
         var report = NodeReport(cluster: "shop", node: "a")
-        report.quarantines = [Quarantine(node: "c", reason: .slow, remaining: .seconds(20))]
+        report.quarantines = [ClusterView.Quarantine(node: "c", reason: .slow, remaining: .seconds(20))]
         report.slowMembers = ["b"]
         for line in [
             "lockstep_quarantined_nodes 1", "lockstep_slow_members 1", "lockstep_kept_out 0",
@@ -76,7 +76,7 @@ struct FormatTests {
     @Test("Metrics are printed in the Prometheus format, omitting values that a group lacks")
     func prometheusLines() {
         var report = NodeReport(cluster: "shop", node: "a", throttledSeconds: 0.25, clockStepSeconds: -30)
-        report.groups = ["ä", "b"].map { GroupReport(name: $0, poller: 0) }
+        report.groups = ["ä", "b"].map { NodeReport.Group(name: $0, poller: 0) }
         report.groups[1].replica.updates = 1_000_000
         report.groups[1].latency = .init(buckets: .init { [0: 9, 1: 1][$0] ?? 0 }, count: 10, seconds: 0.5)
         let text = report.prometheusText
@@ -109,7 +109,7 @@ struct FormatTests {
     @Test("Groups beyond the first hundred share one histogram and keep their own counters")
     func histogramsAreLimited() {
         var report = NodeReport(cluster: "shop", node: "a")
-        report.groups = (0..<103).map { GroupReport(name: "g\($0)", poller: 0) }
+        report.groups = (0..<103).map { NodeReport.Group(name: "g\($0)", poller: 0) }
         for index in [99, 100, 102] {
             report.groups[index].latency = .init(buckets: .init { $0 == 0 ? 2 : 0 }, count: 2, seconds: 0.25)
         }

@@ -1,5 +1,4 @@
 import Lockstep
-import LockstepCollections
 
 @Wire
 struct Account: Codable, Sendable {

@@ -1,5 +1,4 @@
 import Lockstep
-import LockstepCollections
 import LockstepRedis
 import LockstepStore
 

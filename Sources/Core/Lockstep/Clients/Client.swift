@@ -51,7 +51,7 @@ public final class Client: Sendable {
     }
 
     /// The members of the cluster in rank order, as last reported to the client.
-    public var members: [View.Member] { core.orders.members }
+    public var members: [ClusterView.Member] { core.orders.members }
 
     /// Returns the credentials for direct connections to members and to other clients.
     public func channelCredentials() throws -> ChannelCredentials {

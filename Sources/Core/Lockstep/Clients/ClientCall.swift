@@ -159,17 +159,17 @@ package final class ClientOrders: Sendable {
     }
 
     private let queue: OrderQueue<Order>
-    private let lastMembers = Mutex<[View.Member]>([])
+    private let lastMembers = Mutex<[ClusterView.Member]>([])
     /// The limit of the member that has reported last.
     let valueLimit = Mutex(ValueLimit.usual)
 
     init(_ queue: OrderQueue<Order>) { self.queue = queue }
 
-    var members: [View.Member] { lastMembers.withLock { $0 } }
+    var members: [ClusterView.Member] { lastMembers.withLock { $0 } }
 
     var isClosed: Bool { queue.isClosed }
 
-    func note(_ members: [View.Member]) { lastMembers.withLock { $0 = members } }
+    func note(_ members: [ClusterView.Member]) { lastMembers.withLock { $0 = members } }
 
     /// Gives an order to the thread, or answers it at once if the client is closed.
     package func give(_ order: Order) {

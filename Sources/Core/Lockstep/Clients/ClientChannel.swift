@@ -36,7 +36,7 @@ final class ClientChannel: ClientCalling {
     var clientName: String { core.configuration.name }
     var callTimeout: Duration { core.configuration.callTimeout }
     var silence: Int64 { session.silence }
-    var members: [View.Member] { core.orders.members }
+    var members: [ClusterView.Member] { core.orders.members }
 
     func open() async throws {
         guard session.schema.count <= ClientLimit.changeBytesMax else {
@@ -109,7 +109,7 @@ final class ClientChannel: ClientCalling {
     }
 
     nonisolated(nonsending) func ask(
-        _ member: View.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ member: ClusterView.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
         _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8] {
         let target = member.map { ClientQuestion.Target.one($0.incarnation) } ?? .any

@@ -323,7 +323,7 @@ package final class ClientLoop: SocketLoop {
 
     private func link(at place: ClientPlace) -> ClientLink? { links.first { $0.place == place } }
 
-    private func reach(_ member: View.Member) -> Reach {
+    private func reach(_ member: ClusterView.Member) -> Reach {
         guard let place = map.place(of: member) else { return .unreachable }
         guard let link = link(at: place) else { return open(to: place) ? .connecting : .unreachable }
         guard link.isReady else { return .connecting }
@@ -424,7 +424,7 @@ package final class ClientLoop: SocketLoop {
             if let call = link.end(number) { note(LockstepError(LockstepError.Code(code), sentence), of: call, link) }
         case .said(let number, let rank, let node, let outcome):
             let answer = outcome.answer
-            link.calls[number]?.answers.append((View.Member(node, rank: rank), answer))
+            link.calls[number]?.answers.append((ClusterView.Member(node, rank: rank), answer))
         case .change(let key, let cursor, let bytes):
             for session in sessions where session.key == key && session.watchLink === link {
                 session.changes.take(cursor, bytes)

@@ -10,7 +10,7 @@ struct ClientMap {
     private let seeds: [NodeAddress]
     private var view: UInt64 = 0
     /// All members, in rank order.
-    private(set) var all: [View.Member] = []
+    private(set) var all: [ClusterView.Member] = []
     private var localNames: Set<String> = []
     /// The time at which this host was last searched for members.
     private var lookedAt = Int64.min
@@ -26,7 +26,7 @@ struct ClientMap {
     }
 
     /// The members that groups may be called on.
-    var members: [View.Member] { all.filter(\.role.hosts) }
+    var members: [ClusterView.Member] { all.filter(\.role.hosts) }
 
     /// True once a member has reported a view.
     var isKnown: Bool { view > 0 }
@@ -53,7 +53,7 @@ struct ClientMap {
             latest.number > view || !serving.contains(where: { contains($0.speaker) })
         else { return false }
         view = latest.number
-        all = latest.nodes.enumerated().map { rank, node in View.Member(node, rank: rank) }
+        all = latest.nodes.enumerated().map { rank, node in ClusterView.Member(node, rank: rank) }
         met = met.filter { contains($0.key) }
         if !all.allSatisfy({ met[$0.incarnation] != nil }) { lookAround() }
         return true
@@ -62,11 +62,11 @@ struct ClientMap {
     /// Returns true if an incarnation is a member of the view.
     func contains(_ incarnation: UInt64) -> Bool { all.contains { $0.incarnation == incarnation } }
 
-    func isOnThisHost(_ member: View.Member) -> Bool {
+    func isOnThisHost(_ member: ClusterView.Member) -> Bool {
         if case .local? = place(of: member) { true } else { false }
     }
 
-    func place(of member: View.Member) -> ClientPlace? {
+    func place(of member: ClusterView.Member) -> ClientPlace? {
         if let place = met[member.incarnation] { return place }
         if localNames.contains(member.name) { return .local(ClientAddress(cluster: cluster, node: member.name)) }
         // Without seeds, the client has no means to trust other hosts.
@@ -106,7 +106,7 @@ struct ClientMap {
     }
 }
 
-extension View.Member {
+extension ClusterView.Member {
     /// Creates a member for a client, which has no fabric tables.
     init(_ node: MeshNode, rank: Int) { self.init(node, rank: rank, peer: Peer(rank)) }
 }

@@ -4,6 +4,7 @@ import Distributed
 ///
 /// See ``Client/group(_:schema:through:)``.
 @Replicated
+@_documentation(visibility: internal)
 public distributed actor DynamicActor {
     /// The published changes stay encoded.
     public typealias Change = EncodedValue

@@ -3,6 +3,7 @@ import Glibc
 /// The owner of a file descriptor, which closes the descriptor when its last reference is released.
 ///
 /// Keep a reference for as long as ``number`` is in use.
+@_documentation(visibility: internal)
 public final class Descriptor: Sendable {
     /// The descriptor's number, for system calls.
     public let number: Int32

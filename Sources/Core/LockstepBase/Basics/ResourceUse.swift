@@ -1,4 +1,5 @@
 /// The fill of a queue, a buffer or a table that has a limit.
+@_documentation(visibility: internal)
 public struct ResourceUse: Sendable {
     /// The values of the label `resource`. A name that begins with `kept_` is a history, which drops its oldest entry: the
     /// page and the alert rules recognize it by this prefix.

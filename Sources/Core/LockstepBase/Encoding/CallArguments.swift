@@ -1,4 +1,5 @@
 /// The arguments of one call, encoded.
+@_documentation(visibility: internal)
 public struct CallArguments: Sendable {
     @usableFromInline package var room = WireRoom()
     /// The size beyond which an argument throws, as soon as that is certain.

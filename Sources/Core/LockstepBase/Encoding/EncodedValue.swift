@@ -1,6 +1,7 @@
 /// One value of any type, which stays in Lockstep's encoding.
 ///
 /// It is an argument, a result or a change of a ``DynamicActor``, and cannot be part of a `Codable` value.
+@_documentation(visibility: internal)
 public struct EncodedValue: Sendable, Hashable, Codable, WireCodable {
     /// The encoding of the value.
     public let bytes: [UInt8]

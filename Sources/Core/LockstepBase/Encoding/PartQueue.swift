@@ -4,6 +4,7 @@ import DequeModule
 ///
 /// The queue only cuts. Its owner frames each part in its own format, and decides when the peer has room for the next part. Between
 /// two parts the owner may send other messages, such as heartbeats, which then pass the long message.
+@_documentation(visibility: internal)
 public struct PartQueue<Message> {
     /// A range of a message's bytes.
     public struct Part {

@@ -3,6 +3,7 @@
 /// Lockstep hashes a conforming value by its ``digest`` alone, also inside another value. A snapshot or a state transfer writes
 /// a property of such a type element by element. The encoding is that of the standard collection of the same ``shape``, so
 /// either type can read what the other has written. Later snapshots write only the elements that have changed.
+@_documentation(visibility: internal)
 public protocol StateCollection: RandomAccessCollection, WireCodable, Sendable {
     /// The part of an element that identifies it: the key in a map, the element of a set, or the index in an array.
     associatedtype Key: Encodable
@@ -36,6 +37,7 @@ public protocol StateCollection: RandomAccessCollection, WireCodable, Sendable {
 }
 
 /// Consecutive elements of a ``StateCollection`` that had the same values, and were consecutive, at an earlier revision.
+@_documentation(visibility: internal)
 public struct UnchangedRun: Sendable, Equatable {
     /// The offsets of the elements from the start of the collection. The range is not empty.
     public let offsets: Range<Int>
@@ -50,6 +52,7 @@ public struct UnchangedRun: Sendable, Equatable {
 }
 
 /// The encoded form of a ``StateCollection``, with the types of its contents.
+@_documentation(visibility: internal)
 public enum StateCollectionShape {
     /// The form of an `Array`.
     case array(Any.Type)

@@ -2,6 +2,7 @@
 ///
 /// All NaNs are alike, since the bits of a computed one depend on the machine; zero and minus zero differ.
 /// The order in which properties are combined does not matter, their names do.
+@_documentation(visibility: internal)
 public struct StateHasher: Sendable {
     private var sum: UInt64 = 0
     /// The hash of each property by itself, if that is asked for.
@@ -98,6 +99,7 @@ public struct StateHasher: Sendable {
 /// A fast hash that is the same in every process and every release, so that replicated state may depend on it.
 ///
 /// It is not cryptographic: an attacker can construct collisions.
+@_documentation(visibility: internal)
 public enum StableHash {
     // Odd numbers with about as many ones as zeros, from the digits of π.
     private static let first: UInt64 = 0x243F_6A88_85A3_08D3

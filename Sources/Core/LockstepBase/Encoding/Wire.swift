@@ -29,6 +29,7 @@ import FoundationEssentials
 ///
 /// Setting all properties at the end, where nothing can throw any more, saves copies of the values read so far. The
 /// macro `Wire()` writes all this.
+@_documentation(visibility: internal)
 public protocol WireWritable: Encodable {
     /// Appends exactly one value.
     func write(to writer: inout WireWriter) throws
@@ -43,12 +44,14 @@ extension WireWritable {
 }
 
 /// A type that reads itself from one value of the format, without the detour through `Decodable`.
+@_documentation(visibility: internal)
 public protocol WireReadable: Decodable {
     /// Reads exactly one value.
     init(wire reader: inout WireReader) throws
 }
 
 /// A type with the fast path in both directions.
+@_documentation(visibility: internal)
 public typealias WireCodable = WireReadable & WireWritable
 
 // The path is chosen by the static type, never by the value: `as? any WireWritable` on a value would look through an

@@ -68,6 +68,7 @@ extension WireWriter {
 /// The fields of a value while they are read, in the order of their names.
 ///
 /// Fields that are not requested are skipped, as in keyed containers.
+@_documentation(visibility: internal)
 public struct WireFields {
     /// The number of fields left to read.
     @usableFromInline var left: Int

@@ -1,6 +1,7 @@
 /// Reads the output of `WireWriter`. For any input, it returns a value or throws.
 ///
 /// A copy reads on from the same place. Nothing is allocated for a count that the bytes left cannot hold.
+@_documentation(visibility: internal)
 public struct WireReader: @unchecked Sendable {
     // Unchecked because it holds a pointer: the memory is only read, and the reader's creator keeps it alive.
 

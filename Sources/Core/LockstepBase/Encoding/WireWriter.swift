@@ -25,6 +25,7 @@
 /// containers are maps whose keys are strings.
 ///
 /// `docs/internals/encoding.md` has the full format, with examples.
+@_documentation(visibility: internal)
 public struct WireWriter: ~Copyable, Sendable {
     /// The buffer with the bytes written so far.
     @usableFromInline package var room: WireRoom

@@ -1,5 +1,6 @@
 /// The methods and properties of a replicated actor, and the types in them. They must be compatible on every member of
 /// a group.
+@_documentation(visibility: internal)
 public struct ActorSchema: Sendable, Hashable, Codable {
     /// The actor's type.
     public let type: String

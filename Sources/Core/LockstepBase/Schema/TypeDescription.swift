@@ -1,11 +1,13 @@
 /// A type that describes its encoded shape, so that members can compare it. The macro ``Wire()`` writes the
 /// conformance.
+@_documentation(visibility: internal)
 public protocol WireDescribed {
     /// Adds the fields, the cases or the raw values of the type to a description.
     static func describe(to description: inout TypeDescription)
 }
 
 /// Collects a type's encoded shape. Code that ``Wire()`` generates fills it.
+@_documentation(visibility: internal)
 public struct TypeDescription {
     private let describer: TypeDescriber
     private(set) var shape = TypeShape.fields([], isWhole: true)

@@ -2,6 +2,7 @@
 ///
 /// Types refer to each other by name, so that a type may hold itself. A type without a shape, such as `Int`, is
 /// identified by its name alone.
+@_documentation(visibility: internal)
 public enum TypeShape: Sendable, Hashable, Codable {
     /// A value of another type, with nothing around it.
     case single(String)

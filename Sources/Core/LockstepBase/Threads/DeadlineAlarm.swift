@@ -1,6 +1,7 @@
 /// An alarm that runs a closure at the earliest of some deadlines, so that many waits need only one timer.
 ///
 /// The alarm is not thread-safe. Keep it under the lock that protects the waits.
+@_documentation(visibility: internal)
 public struct DeadlineAlarm: Sendable {
     private var pending: (deadline: Int64, task: Task<Void, any Error>)?
 

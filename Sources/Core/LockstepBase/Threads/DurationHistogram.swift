@@ -2,21 +2,21 @@ import CoreMetrics
 import Synchronization
 
 /// A histogram of durations, with fixed buckets.
-public struct DurationCounts: Sendable {
+package struct DurationCounts: Sendable {
     /// The upper bounds of all buckets but the last, in seconds.
-    public static let bounds = [
+    package static let bounds = [
         5e-6, 1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
     ]
 
     /// One count for each of ``bounds``, and one for longer durations.
-    public internal(set) var buckets = InlineArray<18, Int>(repeating: 0)
+    package internal(set) var buckets = InlineArray<18, Int>(repeating: 0)
     /// The number of all durations.
-    public internal(set) var count = 0
+    package internal(set) var count = 0
     /// The sum of all durations.
-    public internal(set) var seconds = 0.0
+    package internal(set) var seconds = 0.0
 
     /// Adds the durations of another histogram.
-    public mutating func add(_ other: DurationCounts) {
+    package mutating func add(_ other: DurationCounts) {
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         count += other.count
         seconds += other.seconds

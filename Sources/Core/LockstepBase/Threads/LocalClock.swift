@@ -11,6 +11,7 @@
 /// ```
 ///
 /// Lockstep's own timeouts use this clock, and its simulations replace it.
+@_documentation(visibility: internal)
 public enum LocalClock {
     /// The present reading of the clock.
     public static var now: Int64 { LockstepBase.now() }

@@ -1,5 +1,6 @@
 /// The place at which a process accepts direct channels.
 @Wire
+@_documentation(visibility: internal)
 public struct ChannelAddress: Hashable, Sendable, Codable {
     /// A random number, by which processes of the same host find the listener. A member uses its incarnation.
     public let id: UInt64

@@ -8,45 +8,47 @@ public enum Durability: Sendable, Hashable {
     case everyMember
 }
 
-/// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the later updates again.
-public struct SnapshotPolicy: Sendable, Hashable {
-    /// A snapshot is due when the node's log has grown by this many bytes. Large snapshots wait longer, so that the snapshots of all
-    /// groups together write at most twice as much as the log.
-    public var logBytes = 64 << 20
-    /// A snapshot is also due after this time, if the group has changed.
-    public var interval: Duration = .seconds(3600)
-    /// The history that is kept. It serves members that come back, and queries of the past. A member with an empty
-    /// directory receives this much history from another member.
-    public var retention = Retention.snapshots(2)
+extension GroupOptions {
+    /// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the later updates again.
+    public struct SnapshotPolicy: Sendable, Hashable {
+        /// A snapshot is due when the node's log has grown by this many bytes. Large snapshots wait longer, so that the snapshots of all
+        /// groups together write at most twice as much as the log.
+        public var logBytes = 64 << 20
+        /// A snapshot is also due after this time, if the group has changed.
+        public var interval: Duration = .seconds(3600)
+        /// The history that is kept. It serves members that come back, and queries of the past. A member with an empty
+        /// directory receives this much history from another member.
+        public var retention = Retention.snapshots(2)
 
-    /// Creates the default policy.
-    public init() {}
+        /// Creates the default policy.
+        public init() {}
 
-    /// The part of a group's history that stays after each snapshot. The last snapshot and the log after it always
-    /// stay.
-    public enum Retention: Sendable, Hashable, Codable {
-        /// This many snapshots, and the log from the oldest of them on.
-        case snapshots(Int)
-        /// As many snapshots, with their log, as fit into this many bytes.
-        case bytes(Int)
-        /// At least this much time before the last snapshot.
-        case age(Duration)
-        /// All snapshots and all updates.
-        case everything
-    }
+        /// The part of a group's history that stays after each snapshot. The last snapshot and the log after it always
+        /// stay.
+        public enum Retention: Sendable, Hashable, Codable {
+            /// This many snapshots, and the log from the oldest of them on.
+            case snapshots(Int)
+            /// As many snapshots, with their log, as fit into this many bytes.
+            case bytes(Int)
+            /// At least this much time before the last snapshot.
+            case age(Duration)
+            /// All snapshots and all updates.
+            case everything
+        }
 
-    func check() throws(LockstepError) {
-        let keepsAny =
-            switch retention {
-            case .snapshots(let limit), .bytes(let limit): limit > 0
-            case .age(let age): age > .zero
-            case .everything: true
+        func check() throws(LockstepError) {
+            let keepsAny =
+                switch retention {
+                case .snapshots(let limit), .bytes(let limit): limit > 0
+                case .age(let age): age > .zero
+                case .everything: true
+                }
+            guard logBytes > 0, interval > .zero, keepsAny else {
+                throw LockstepError(
+                    .invalidConfiguration,
+                    "`snapshots` has \(logBytes) as `logBytes`, \(interval) as `interval` and \(retention) as `retention`; all must be positive."
+                )
             }
-        guard logBytes > 0, interval > .zero, keepsAny else {
-            throw LockstepError(
-                .invalidConfiguration,
-                "`snapshots` has \(logBytes) as `logBytes`, \(interval) as `interval` and \(retention) as `retention`; all must be positive."
-            )
         }
     }
 }

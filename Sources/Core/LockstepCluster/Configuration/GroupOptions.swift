@@ -56,9 +56,9 @@ public struct GroupOptions: Sendable, Hashable {
     /// relies on a witness shrinks without this option.
     public var shrinksBelowMajority = false
     /// The snapshots that this node takes of a durable group, and the history that it keeps.
-    public var snapshots = SnapshotPolicy()
+    public var snapshots = GroupOptions.SnapshotPolicy()
     /// The keys with which this node signs the history of a durable group; nil for none.
-    public var signing: HistorySigning?
+    public var signing: GroupOptions.HistorySigning?
 
     /// True if only members with a replica may call the group. A rebalancing then never moves its replicas.
     ///

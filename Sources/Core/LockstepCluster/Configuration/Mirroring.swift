@@ -9,10 +9,10 @@
 /// ```
 public struct Mirroring: Sendable, Hashable {
     /// The fence between the cluster and its mirror.
-    public let policy: MirrorPolicy
+    public let policy: Mirroring.Policy
     package let module: NodeModule
 
-    package init(policy: MirrorPolicy, module: NodeModule) {
+    package init(policy: Mirroring.Policy, module: NodeModule) {
         self.policy = policy
         self.module = module
     }

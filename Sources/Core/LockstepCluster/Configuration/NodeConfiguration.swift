@@ -88,7 +88,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// slower. With 0, all large calls do.
     public var bufferPoolBytes = 512 << 20
     /// The number and location of the node's threads that move messages and run replicas.
-    public var pollers = PollerPlan.automatic
+    public var pollers = NodeConfiguration.PollerPlan.automatic
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
     /// taken as groups are hosted, not before.
     public var regionBytes = 1 << 30
@@ -172,7 +172,7 @@ public struct NodeConfiguration: Sendable, Hashable {
             lagLimit >= .milliseconds(1) && lagLimit <= .seconds(3600),
             "`lagLimit` is \(lagLimit); it must be 1 millisecond to an hour.")
         try Self.require(
-            quarantineTime >= .zero && quarantineTime <= Quarantine.durationMax,
+            quarantineTime >= .zero && quarantineTime <= ClusterView.Quarantine.durationMax,
             "`quarantineTime` is \(quarantineTime); it must be 0 to 10 minutes.")
         try Self.require(dataDirectory != "", "`dataDirectory` is empty; it must be a path, or nil.")
         try Self.require(

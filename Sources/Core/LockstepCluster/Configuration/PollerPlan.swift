@@ -1,22 +1,24 @@
 import CLockstep
 import LockstepFabric
 
-/// The number and location of a node's pollers. Each moves the messages of its share of the groups, and runs their
-/// replicas; the memory of these groups lies near it.
-///
-/// Nodes of one cluster may have different plans.
-public enum PollerPlan: Sendable, Hashable {
-    /// One poller on each NUMA node whose memory and cores the process may use, starting with the RDMA device's node,
-    /// if any. The count is rounded down to a power of two, at most 8. There is a single poller if there is one NUMA
-    /// node, or if Lockstep was built without `libnuma-dev`.
-    case automatic
-    /// This many pollers, wherever the scheduler puts them: a power of two from 1 to 8.
-    case count(Int)
-    /// One poller on each of these NUMA nodes, by number. The count must be a power of two from 1 to 8.
-    case numaNodes([Int])
+extension NodeConfiguration {
+    /// The number and location of a node's pollers. Each moves the messages of its share of the groups, and runs their
+    /// replicas; the memory of these groups lies near it.
+    ///
+    /// Nodes of one cluster may have different plans.
+    public enum PollerPlan: Sendable, Hashable {
+        /// One poller on each NUMA node whose memory and cores the process may use, starting with the RDMA device's node,
+        /// if any. The count is rounded down to a power of two, at most 8. There is a single poller if there is one NUMA
+        /// node, or if Lockstep was built without `libnuma-dev`.
+        case automatic
+        /// This many pollers, wherever the scheduler puts them: a power of two from 1 to 8.
+        case count(Int)
+        /// One poller on each of these NUMA nodes, by number. The count must be a power of two from 1 to 8.
+        case numaNodes([Int])
+    }
 }
 
-extension PollerPlan: CustomStringConvertible {
+extension NodeConfiguration.PollerPlan: CustomStringConvertible {
     /// The plan as it is written in a configuration.
     public var description: String {
         switch self {
@@ -27,7 +29,7 @@ extension PollerPlan: CustomStringConvertible {
     }
 }
 
-extension PollerPlan {
+extension NodeConfiguration.PollerPlan {
     func check() throws(LockstepError) {
         let count =
             switch self {

@@ -40,7 +40,9 @@ package enum PlacementPlan: Codable, Sendable, Hashable {
 
     /// Keeps the current replicas, and adds others until there are enough. Each goes to the member that shares least with those that
     /// are chosen already. Ties go to a voting member, then to the lowest load, and then to the lowest rank.
-    package func assign(_ request: PlacementContext, _ loads: ReplicaLoads = ReplicaLoads()) -> [View.Member] {
+    package func assign(_ request: ReplicaPlacement.Context, _ loads: ReplicaLoads = ReplicaLoads()) -> [ClusterView
+        .Member]
+    {
         guard let count = replicaCount else { return request.members }
         var chosen = request.current.filter(request.members.contains)
         while chosen.count < count {
@@ -65,9 +67,9 @@ extension PlacementPlan: CustomStringConvertible {
     }
 }
 
-extension View.Member {
+extension ClusterView.Member {
     /// Returns the cost of two replicas of a group on these members. One shared zone outweighs all shared racks, and a rack all hosts.
-    func sharing(with other: View.Member) -> Int {
+    func sharing(with other: ClusterView.Member) -> Int {
         NodeLabels.levels.reduce(0) { cost, level in
             cost << 8 + (labels[level] != nil && labels[level] == other.labels[level] ? 1 : 0)
         }

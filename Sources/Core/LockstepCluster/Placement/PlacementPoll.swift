@@ -49,7 +49,7 @@ package struct PlacementPoll: Codable, Sendable {
     package func question(for node: UInt64) -> UInt64? { isOpen && answers[node] == nil ? number : nil }
 
     /// Closes the poll and returns its outcome, only once, when all of `members` have answered.
-    package mutating func outcome(of plan: PlacementPlan, among members: [View.Member]) -> Outcome? {
+    package mutating func outcome(of plan: PlacementPlan, among members: [ClusterView.Member]) -> Outcome? {
         guard isOpen, members.allSatisfy({ answers[$0.incarnation] != nil }), let first = members.first else {
             return nil
         }

@@ -38,7 +38,7 @@ package struct Rebalancing {
     ///   - loads: The replicas of all groups, as they will be after the moves that have begun.
     ///   - incoming: The replicas that are on their way to each member.
     package static func moves(
-        of groups: [Group], among members: [View.Member], loads: ReplicaLoads, incoming: ReplicaLoads
+        of groups: [Group], among members: [ClusterView.Member], loads: ReplicaLoads, incoming: ReplicaLoads
     )
         -> [Move]
     {

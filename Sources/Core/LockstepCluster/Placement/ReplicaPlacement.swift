@@ -12,10 +12,10 @@
 public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     package let plan: PlacementPlan
     /// The user's function for a custom placement; nil for a built-in one.
-    private let function: (@Sendable (PlacementContext) throws -> [View.Member])?
+    private let function: (@Sendable (ReplicaPlacement.Context) throws -> [ClusterView.Member])?
 
     private init(
-        _ plan: PlacementPlan, _ function: (@Sendable (PlacementContext) throws -> [View.Member])? = nil
+        _ plan: PlacementPlan, _ function: (@Sendable (ReplicaPlacement.Context) throws -> [ClusterView.Member])? = nil
     ) {
         self.plan = plan
         self.function = function
@@ -54,7 +54,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     ///   - name: Identifies the placement. All members must give the same name.
     ///   - function: Returns the members that hold the replicas. A result without replicas suspends the group.
     public static func custom(
-        _ name: String, _ function: @escaping @Sendable (PlacementContext) throws -> [View.Member]
+        _ name: String, _ function: @escaping @Sendable (ReplicaPlacement.Context) throws -> [ClusterView.Member]
     ) -> ReplicaPlacement {
         ReplicaPlacement(.custom(name), function)
     }
@@ -62,12 +62,12 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// Returns the members that would get the replicas if there were no other group.
     ///
     /// - Throws: The error of a custom placement's function.
-    public func assign(_ request: PlacementContext) throws -> [View.Member] {
+    public func assign(_ request: ReplicaPlacement.Context) throws -> [ClusterView.Member] {
         try function?(request) ?? plan.assign(request)
     }
 
     /// Evaluates the placement, and returns the result in the form that is sent to the other members.
-    package func answer(_ request: PlacementContext) -> PlacementPoll.Answer {
+    package func answer(_ request: ReplicaPlacement.Context) -> PlacementPoll.Answer {
         do {
             return .replicas(try assign(request).map(\.incarnation).sorted())
         } catch {
@@ -83,19 +83,21 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     }
 }
 
-/// The input of a placement.
-public struct PlacementContext: Sendable, Hashable {
-    /// The group that is placed. A shard's name ends in its index, such as `accounts/3`.
-    public let group: GroupID
-    /// The nodes that may have replicas, in rank order: older members come first.
-    public let members: [View.Member]
-    /// The members that have replicas already; none before the group has begun.
-    public let current: [View.Member]
+extension ReplicaPlacement {
+    /// The input of a placement.
+    public struct Context: Sendable, Hashable {
+        /// The group that is placed. A shard's name ends in its index, such as `accounts/3`.
+        public let group: GroupID
+        /// The nodes that may have replicas, in rank order: older members come first.
+        public let members: [ClusterView.Member]
+        /// The members that have replicas already; none before the group has begun.
+        public let current: [ClusterView.Member]
 
-    /// Creates a context from the members in rank order and the current replicas.
-    public init(group: GroupID = "", members: [View.Member], current: [View.Member] = []) {
-        self.group = group
-        self.members = members
-        self.current = current
+        /// Creates a context from the members in rank order and the current replicas.
+        public init(group: GroupID = "", members: [ClusterView.Member], current: [ClusterView.Member] = []) {
+            self.group = group
+            self.members = members
+            self.current = current
+        }
     }
 }

@@ -1,4 +1,4 @@
-extension [View.Member] {
+extension [ClusterView.Member] {
     /// Descriptions of the replicas that would be lost together because they share a host.
     package var sharedHosts: [String] {
         let hosts = Dictionary(grouping: self) { $0.labels.host ?? $0.name }

@@ -1,22 +1,24 @@
-/// The number of further members that may fail at once, whichever they are, while the cluster and all its groups keep serving.
-///
-/// The number counts hosts that fail or are cut off. If only processes end, and the kernel of a surviving member reports
-/// that, the view can go on with fewer members.
-public struct FailureTolerance: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The number of failures; 0 also if the cluster or a group has stopped already.
-    public let failures: Int
-    /// A group that tolerates no more than ``failures``; nil if the majority of the view sets the limit.
-    public let limitingGroup: GroupID?
+extension GroupStatus {
+    /// The number of further members that may fail at once, whichever they are, while the cluster and all its groups keep serving.
+    ///
+    /// The number counts hosts that fail or are cut off. If only processes end, and the kernel of a surviving member reports
+    /// that, the view can go on with fewer members.
+    public struct FailureTolerance: Sendable, Hashable, Codable, CustomStringConvertible {
+        /// The number of failures; 0 also if the cluster or a group has stopped already.
+        public let failures: Int
+        /// A group that tolerates no more than ``failures``; nil if the majority of the view sets the limit.
+        public let limitingGroup: GroupID?
 
-    package init(failures: Int, limitingGroup: GroupID?) {
-        self.failures = failures
-        self.limitingGroup = limitingGroup
-    }
+        package init(failures: Int, limitingGroup: GroupID?) {
+            self.failures = failures
+            self.limitingGroup = limitingGroup
+        }
 
-    /// A text form, such as `1 more failure, limited by the group "orders"`.
-    public var description: String {
-        let count = failures == 0 ? "no more failures" : "\(failures) more failure\(failures == 1 ? "" : "s")"
-        return count + (limitingGroup.map { ", limited by the group \"\($0)\"" } ?? "")
+        /// A text form, such as `1 more failure, limited by the group "orders"`.
+        public var description: String {
+            let count = failures == 0 ? "no more failures" : "\(failures) more failure\(failures == 1 ? "" : "s")"
+            return count + (limitingGroup.map { ", limited by the group \"\($0)\"" } ?? "")
+        }
     }
 }
 

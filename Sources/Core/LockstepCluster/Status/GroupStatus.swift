@@ -35,14 +35,14 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let slow: [SlowMember]
     /// The divergence of the replicas; nil if they have always been equal. It stays after a repair, because its cause does:
     /// look for code in the executed methods that behaves differently in two processes.
-    public let divergence: Divergence?
+    public let divergence: GroupStatus.Divergence?
     /// The group's history in this member's data directory; nil for a group in memory.
     public let storage: Storage?
 
     package init(
         group: GroupID, isActive: Bool, poller: Int, missing: [String], placement: Placement, transfer: Transfer?,
         load: Load?, level: Int?, updates: UInt64, calls: UInt64, entries: Int, stateHash: UInt64?, timers: Int,
-        outbox: Int, slow: [SlowMember], divergence: Divergence?, storage: Storage?
+        outbox: Int, slow: [SlowMember], divergence: GroupStatus.Divergence?, storage: Storage?
     ) {
         self.group = group
         self.isActive = isActive

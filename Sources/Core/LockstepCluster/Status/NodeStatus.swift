@@ -16,7 +16,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     /// The members of that view, in rank order.
     public let members: [Member]
     /// The reports of the last view changes, as the node saw them, the latest last.
-    public let changes: [ViewChangeReport]
+    public let changes: [ClusterView.ChangeReport]
     /// The node's own threads, which move the messages of its groups: see ``NodeConfiguration/pollers``.
     public let pollers: [Poller]
     /// The counts of the node's requests to its RDMA device; nil if it has opened none.
@@ -26,14 +26,16 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     /// False if the node hears less than a majority of its view, and so delivers nothing new.
     public package(set) var hearsMajority = true
     /// The number of further failures that the cluster tolerates; nil if the node was too busy to report it.
-    public internal(set) var tolerance: FailureTolerance?
+    public internal(set) var tolerance: GroupStatus.FailureTolerance?
     /// The state of the mirror; nil without ``NodeConfiguration/mirror``.
-    public package(set) var mirror: MirrorStatus?
+    public package(set) var mirror: NodeStatus.Mirror?
 
     package init(
-        cluster: String, began: Timestamp?, view: UInt64, rank: Int, members: [Member], changes: [ViewChangeReport],
-        pollers: [Poller], rdma: RDMA?, groups: [Group], hearsMajority: Bool = true, tolerance: FailureTolerance? = nil,
-        mirror: MirrorStatus? = nil
+        cluster: String, began: Timestamp?, view: UInt64, rank: Int, members: [Member],
+        changes: [ClusterView.ChangeReport],
+        pollers: [Poller], rdma: RDMA?, groups: [Group], hearsMajority: Bool = true,
+        tolerance: GroupStatus.FailureTolerance? = nil,
+        mirror: NodeStatus.Mirror? = nil
     ) {
         self.cluster = cluster
         self.began = began

@@ -27,7 +27,7 @@ package struct ExclusionHistory: Sendable {
     package init() {}
 
     /// Records the change that has led to a view. A member may be replaced by its next incarnation in one change.
-    package mutating func note(_ view: View, logger: Logger) {
+    package mutating func note(_ view: ClusterView, logger: Logger) {
         if let change = view.change {
             exclude(change.failed, as: .died, from: view, logger)
             exclude(change.silent, as: .silent, from: view, logger)
@@ -43,7 +43,9 @@ package struct ExclusionHistory: Sendable {
         }
     }
 
-    private mutating func exclude(_ members: [View.Member], as reason: Reason, from view: View, _ logger: Logger) {
+    private mutating func exclude(
+        _ members: [ClusterView.Member], as reason: Reason, from view: ClusterView, _ logger: Logger
+    ) {
         for member in members where member.name != view.me.name {
             counts[reason, default: 0] += 1
             absent.removeAll { $0.name == member.name }

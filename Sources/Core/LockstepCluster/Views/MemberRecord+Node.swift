@@ -21,7 +21,7 @@ extension MemberRecord {
     }
 }
 
-extension View {
+extension ClusterView {
     /// The view as its users see it.
     package init(_ view: MembershipView, me: MemberRecord, change: Change? = nil) throws(ControlError) {
         var members: [Member] = []
@@ -31,16 +31,16 @@ extension View {
     }
 }
 
-extension View.Member {
+extension ClusterView.Member {
     init(_ record: MemberRecord, rank: Int) throws(ControlError) {
         self.init(try record.node, rank: rank, peer: record.peer)
     }
 }
 
-extension View.Change {
+extension ClusterView.Change {
     package init(_ installation: Installation) throws {
-        func members(_ records: [MemberRecord], of view: MembershipView) throws -> [View.Member] {
-            try records.map { try View.Member($0, rank: view.rank(of: $0) ?? 0) }
+        func members(_ records: [MemberRecord], of view: MembershipView) throws -> [ClusterView.Member] {
+            try records.map { try ClusterView.Member($0, rank: view.rank(of: $0) ?? 0) }
         }
         time = Timestamp(nanoseconds: Int64(clamping: installation.decision.time))
         joined = try members(installation.joined, of: installation.view)

@@ -10,17 +10,17 @@ package final class ViewFeed: Sendable {
     private let state: Mutex<State>
 
     private struct State {
-        var current: View
-        var watchers: [Int: AsyncStream<View>.Continuation] = [:]
+        var current: ClusterView
+        var watchers: [Int: AsyncStream<ClusterView>.Continuation] = [:]
         var watchersEver = 0
         /// The unread views of the slowest watcher, at the last view: a stream tells its fill only to its writer.
         var unread = 0
         var hasEnded = false
     }
 
-    package init(_ first: View) { state = Mutex(State(current: first)) }
+    package init(_ first: ClusterView) { state = Mutex(State(current: first)) }
 
-    package var current: View { state.withLock(\.current) }
+    package var current: ClusterView { state.withLock(\.current) }
 
     /// True once the node has left for good.
     package var hasEnded: Bool { state.withLock(\.hasEnded) }
@@ -28,9 +28,9 @@ package final class ViewFeed: Sendable {
     package var use: ResourceUse { ResourceUse(.unreadViews, state.withLock { $0.unread }, of: Self.unreadMax) }
 
     /// A stream of its own that begins with the current view and ends when the node has left.
-    package func stream() -> AsyncStream<View> {
+    package func stream() -> AsyncStream<ClusterView> {
         let (stream, continuation) = AsyncStream.makeStream(
-            of: View.self, bufferingPolicy: .bufferingNewest(Self.unreadMax))
+            of: ClusterView.self, bufferingPolicy: .bufferingNewest(Self.unreadMax))
         let (number, hasEnded) = state.withLock { state in
             continuation.yield(state.current)
             state.watchersEver += 1
@@ -45,7 +45,7 @@ package final class ViewFeed: Sendable {
     }
 
     /// Sends a new view to every watcher.
-    package func publish(_ view: View) {
+    package func publish(_ view: ClusterView) {
         let watchers = state.withLock { state in
             state.current = view
             return state.watchers

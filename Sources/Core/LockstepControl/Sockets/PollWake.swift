@@ -3,6 +3,7 @@ import Glibc
 import Synchronization
 
 /// The means by which any thread wakes the one thread that waits for some sockets.
+@_documentation(visibility: internal)
 public final class PollWake: Sendable {
     private struct Ends {
         var reader: Descriptor

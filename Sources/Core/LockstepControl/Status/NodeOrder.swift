@@ -32,7 +32,7 @@ package enum NodeOrder: Codable, Sendable {
     // MARK: - At the node
 
     /// Receives an order, carries it out, and answers. Anything other than an order ends the connection.
-    package static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> View) async {
+    package static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> ClusterView) async {
         // Without an answer, the command reports `noAnswer`.
         guard let bytes = await receive(from: socket), let order: NodeOrder = try? WireReader.value(in: bytes) else {
             return

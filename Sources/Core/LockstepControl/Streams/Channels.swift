@@ -2,6 +2,7 @@ import Glibc
 import Logging
 
 /// The credentials with which a member or a client opens ``Channels``.
+@_documentation(visibility: internal)
 public struct ChannelCredentials: Sendable {
     package let identity: NodeIdentity
     package let key: SecretKey
@@ -19,6 +20,7 @@ public struct ChannelCredentials: Sendable {
 
 /// Direct connections between processes of a cluster, for data that needs no order. Both ends prove the cluster's key, and connections
 /// between hosts have the cluster's TLS. One thread at a time may use the object, and only ``wake`` may be used beside it.
+@_documentation(visibility: internal)
 public final class Channels: SocketLoop {
     /// Something that has happened on one channel.
     public enum Event {

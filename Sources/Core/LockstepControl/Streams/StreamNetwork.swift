@@ -39,6 +39,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
 }
 
 /// The certificate and the key of a node, read and checked.
+@_documentation(visibility: internal)
 public protocol StreamCredentials: Sendable {
     /// The time from which peers refuse the credentials, in seconds since 1970.
     var validUntil: Int { get }

@@ -1,3 +1,4 @@
+import LockstepModels
 import LockstepTesting
 
 /// A hold that a user has, or has asked for.

@@ -1,4 +1,5 @@
 import LockstepCoordination
+import LockstepModels
 import LockstepTesting
 
 /// The operations on counters and versioned values, to be checked against their guarantees.

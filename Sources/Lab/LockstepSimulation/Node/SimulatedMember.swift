@@ -1,5 +1,5 @@
 import CLockstep
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepFabric
 import LockstepProtocol
 import Logging
@@ -41,9 +41,9 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// The view that the tasks of the program see.
     private final class Present: @unchecked Sendable {
-        var view: View
+        var view: ClusterView
 
-        init(_ view: View) { self.view = view }
+        init(_ view: ClusterView) { self.view = view }
     }
 
     /// Messages so small that a state needs several, and waits for room.
@@ -92,7 +92,7 @@ package final class SimulatedMember: @unchecked Sendable {
         var configuration = NodeConfiguration(cluster: Self.cluster, name: "simulated", expecting: 1)
         configuration.callTimeout = .nanoseconds(callTimeout)
         configuration.ringBytes = 4096
-        let present = Present(View(simulated: MembershipView(number: 0, members: [me]), me: me, on: host))
+        let present = Present(ClusterView(simulated: MembershipView(number: 0, members: [me]), me: me, on: host))
         self.present = present
         let port = Port(present.view.me)
         exchange = StateExchange(pollers: pollers, mesh: port, messages: Self.messages) { [unowned port] in
@@ -232,7 +232,7 @@ package final class SimulatedMember: @unchecked Sendable {
     ///
     /// - Parameter hasCatalogue: False if the node came later than other members, which have to give it the groups.
     package func begin(_ view: MembershipView, on fabric: any Fabric, hasCatalogue: Bool) {
-        let view = View(simulated: view, me: me, on: host, name: nameOfMember, hasRejoined: hasRejoined)
+        let view = ClusterView(simulated: view, me: me, on: host, name: nameOfMember, hasRejoined: hasRejoined)
         present.view = view
         keep(only: view)
         let catalogue = Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: Self.logger)
@@ -259,7 +259,7 @@ package final class SimulatedMember: @unchecked Sendable {
         _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ hasCatalogue: Bool) -> Void
     ) {
-        let view = View(
+        let view = ClusterView(
             simulated: installation.view, me: me, on: host, after: installation, name: nameOfMember,
             hasRejoined: hasRejoined)
         keep(only: view)
@@ -271,7 +271,7 @@ package final class SimulatedMember: @unchecked Sendable {
         }
     }
 
-    private func keep(only view: View) {
+    private func keep(only view: ClusterView) {
         let members = Set(view.members.map(\.incarnation))
         exchange.keep(only: members)
         calls.keep(only: members)
@@ -326,7 +326,7 @@ package final class SimulatedMember: @unchecked Sendable {
         var exchange: StateExchange?
         var calls: MemberCalls?
 
-        init(_ me: View.Member) { own = MeshNode(me) }
+        init(_ me: ClusterView.Member) { own = MeshNode(me) }
 
         func isConnected(with node: UInt64) -> Bool { connected.contains(node) }
 
@@ -348,7 +348,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
         func noteCatalogue(in view: UInt64) { requests.append(.hasCatalogue(view: view)) }
 
-        func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {
+        func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64) {
             exchange?.ask(sources, for: group, shard: shard, in: view)
         }
 
@@ -421,7 +421,7 @@ extension SimulatedMember: GroupHost {
     package var executor: any TaskExecutor { pollers.executor(of: poller) }
 }
 
-extension View {
+extension ClusterView {
     /// The view of simulated nodes, which have not introduced themselves.
     init(
         simulated view: MembershipView, me: MemberRecord, on host: HostIdentity,

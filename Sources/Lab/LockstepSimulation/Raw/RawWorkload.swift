@@ -1,5 +1,5 @@
 import CLockstep
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepProtocol
 
 /// Programs that send bytes through raw groups, and compare the order of their deliveries.

@@ -512,13 +512,13 @@ extension Coordinator: LockReporting {
     private static let reportedGatesMax = 10_000
 
     /// Describes some gates for the monitoring port, first those that have waiters.
-    func locks(among members: [View.Member]) -> [LockStatus] {
-        func list(awaited: Bool) -> [LockStatus] {
+    func locks(among members: [ClusterView.Member]) -> [NodeStatus.Lock] {
+        func list(awaited: Bool) -> [NodeStatus.Lock] {
             gates.prefix(Self.reportedGatesMax).lazy.filter { ($0.value.waitingCount > 0) == awaited }.prefix(
-                LockStatus.countMax
+                NodeStatus.Lock.countMax
             )
             .sorted { $0.key < $1.key }.map { $0.value.status(as: $0.key, among: members) }
         }
-        return Array((list(awaited: true) + list(awaited: false)).prefix(LockStatus.countMax))
+        return Array((list(awaited: true) + list(awaited: false)).prefix(NodeStatus.Lock.countMax))
     }
 }

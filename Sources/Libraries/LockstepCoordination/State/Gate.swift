@@ -34,16 +34,16 @@ struct Gate: Codable, Sendable, Equatable {
     var isIdle: Bool { holds.isEmpty && waiting.isEmpty }
 
     /// Describes the gate for the monitoring port.
-    func status(as key: String, among members: [View.Member]) -> LockStatus {
+    func status(as key: String, among members: [ClusterView.Member]) -> NodeStatus.Lock {
         func name(_ claim: Claim) -> String {
             switch claim.party.owner {
             case .member(let incarnation): members.first { $0.incarnation == incarnation }?.name ?? "a former member"
             case .client(let session): "client \(session)"
             }
         }
-        return LockStatus(
-            name: key, capacity: capacity, holders: holds.prefix(LockStatus.namesMax).map { name($0.claim) },
-            waiters: waiting.prefix(LockStatus.namesMax).map(name), waiting: waiting.count)
+        return NodeStatus.Lock(
+            name: key, capacity: capacity, holders: holds.prefix(NodeStatus.Lock.namesMax).map { name($0.claim) },
+            waiters: waiting.prefix(NodeStatus.Lock.namesMax).map(name), waiting: waiting.count)
     }
 
     /// Returns the state of a ticket's claim; nil if there is none.

@@ -1,4 +1,5 @@
 /// The destination of a keyed call that is left for later. Code that `@Replicated` generates encodes the call.
+@_documentation(visibility: internal)
 public struct KeyedOutlet: Sendable {
     fileprivate let outlet: @Sendable (_ slot: Int) -> Outlet
     /// The key of the ``KeyedActor`` that is called.
@@ -41,6 +42,7 @@ extension Outlet {
 
 /// The interface through which an update leaves the keyed updates of a sharded actor for later. `@Replicated` generates the conforming
 /// type.
+@_documentation(visibility: internal)
 public protocol DeferredKeyedCalls: Sendable {
     /// Creates a value that encodes calls for an outlet.
     init(_ outlet: KeyedOutlet)

@@ -2,6 +2,7 @@
 ///
 /// A position is the same on every replica and in every shard, so it can be the cursor of a scan that outlasts a resize. A method that
 /// names a position in ``Keyed(by:)`` may use all keys at that position.
+@_documentation(visibility: internal)
 public struct KeyPosition: ShardKey, RawRepresentable, Comparable {
     /// The number of slots.
     public static var slotCount: Int { Slot.count }

@@ -83,12 +83,15 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     }
 
     /// A hash of all entries, which is the same in every process for equal maps.
+    @_documentation(visibility: internal)
     @inlinable public var digest: UInt64 { entries.digest }
 
     /// The present point in the map's history.
+    @_documentation(visibility: internal)
     public var revision: ReplicatedRevision { entries.revision }
 
     /// Returns the entries that have not changed since a revision; nil if the map does not descend from it.
+    @_documentation(visibility: internal)
     public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
         entries.unchangedRuns(since: revision)
     }

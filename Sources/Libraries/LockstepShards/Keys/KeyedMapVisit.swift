@@ -9,6 +9,7 @@ struct MapEntries: Codable, Sendable {
 /// One piece of work on all keyed maps of an actor. The code that `@Replicated` generates passes each map to it.
 ///
 /// The work has the types of the entries only here, where the compiler can specialize it.
+@_documentation(visibility: internal)
 public struct KeyedMapVisit {
     @usableFromInline
     enum Work {

@@ -1,5 +1,6 @@
 /// The keys that a shard can use at this moment: the keys that the running method has named, and all keys in the slots that the shard
 /// owns and has not lent.
+@_documentation(visibility: internal)
 public struct LocalKeys {
     fileprivate let shard: Shard
     /// True if the shard can use every key, because it is the only shard or the actor has no shards.

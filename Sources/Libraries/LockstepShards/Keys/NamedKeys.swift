@@ -1,4 +1,5 @@
 /// The keys that a call names, for the code that `@Replicated` generates.
+@_documentation(visibility: internal)
 public struct NamedKeys: Sendable {
     /// The digests of the keys. The usual single key needs no array.
     @usableFromInline var first: UInt64?

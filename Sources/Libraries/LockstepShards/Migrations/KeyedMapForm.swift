@@ -1,6 +1,7 @@
 /// The name and the types that a keyed map has in one release, with the migrations from that release to the present release.
 ///
 /// Only the code that `@Replicated` generates uses this type. Through it, the compiler checks that the migrations fit each other.
+@_documentation(visibility: internal)
 public struct KeyedMapForm<Key: ShardKey, Value: Codable & Sendable> {
     let name: String
     /// The migrations, the oldest first.

@@ -1,4 +1,5 @@
 /// The keyed maps of an actor, with their migrations. Only the code that `@Replicated` generates uses this type.
+@_documentation(visibility: internal)
 public struct KeyedMapList: Sendable {
     /// The migrations of each map, the oldest first, by the map's present name.
     private var migrations: [String: [any KeyedMigration]] = [:]

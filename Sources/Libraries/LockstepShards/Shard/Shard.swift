@@ -3,6 +3,7 @@ import DequeModule
 /// The part of a sharded actor's replica that knows its slots. Only the code that `@Replicated` generates uses this type.
 ///
 /// `docs/internals/shards.md` has the protocol. An actor that is hosted as one ordinary group has all slots.
+@_documentation(visibility: internal)
 public final class Shard {
     /// The replicated state of a shard, beside the actor's own.
     @Wire

@@ -133,7 +133,7 @@ public final class TestCluster: Sendable {
 
     /// Waits until the groups of the majority have their state. A group that stays suspended is given up after `failureTimeout`.
     private func waitForGroups() async throws {
-        func states() async throws -> [GroupReport.State] {
+        func states() async throws -> [NodeReport.Group.State] {
             try await concurrentMap(majority) { await $0.groupStates() }.flatMap(\.self)
         }
         if try await wait(upTo: configurations[0].failureTimeout, until: { try await states().allSatisfy(\.isReady) }) {

@@ -104,8 +104,8 @@ private func compare<Replica: ReplicatedActor>(
 }
 
 extension DeterminismError {
-    fileprivate init(_ divergence: Divergence) {
-        let parts = divergence.properties.map { $0 == Divergence.results ? "the result" : "\"\($0)\"" }
+    fileprivate init(_ divergence: GroupStatus.Divergence) {
+        let parts = divergence.properties.map { $0 == GroupStatus.Divergence.results ? "the result" : "\"\($0)\"" }
         let first = divergence.versions.lowerBound
         let last = divergence.versions.upperBound
         let update = first == last ? "update \(last)" : "one of the updates \(first) to \(last)"

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepCertificates
 import LockstepConsole
 import LockstepFabric

@@ -15,7 +15,7 @@ extension Finding {
         // These readings and that of `ofNode` fill a node's history of delays.
         for _ in 1..<DelayHistory.length {
             // `ofNode` reports a node that does not answer.
-            for address in addresses { _ = try? NodeProblem.all(at: address) }
+            for address in addresses { _ = try? NodeReport.Problem.all(at: address) }
             usleep(250_000)
         }
         return addresses.flatMap(ofNode)
@@ -24,12 +24,12 @@ extension Finding {
     private static func ofNode(at address: StatusAddress) -> [Finding] {
         if let progress = JoinProgress(at: address) {
             if let reason = progress.keptOut {
-                return [.bad("\(address.node): \(reason)", fix: NodeProblem.keptOutAdvice)]
+                return [.bad("\(address.node): \(reason)", fix: NodeReport.Problem.keptOutAdvice)]
             }
             return [.bad("\(address.node): The node is joining: \(progress)", fix: "Start the missing nodes.")]
         }
         // The finding below reports the failure.
-        guard let problems = try? NodeProblem.all(at: address) else {
+        guard let problems = try? NodeReport.Problem.all(at: address) else {
             return [
                 .bad(
                     "\(address.node): The node does not answer.",

@@ -29,7 +29,7 @@ final class MemberFinder {
     deinit { task.cancel() }
 
     /// The members of the cluster; none before the client has connected.
-    var members: [View.Member] {
+    var members: [ClusterView.Member] {
         guard case .success(let client) = connection.outcome.withLock(\.self) else { return [] }
         return client.members
     }

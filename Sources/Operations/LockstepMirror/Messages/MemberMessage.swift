@@ -5,7 +5,7 @@ import LockstepLog
 @Wire
 enum MemberMessage: Codable, Sendable {
     /// The member accepts the mirror, and names its fence. `isBound` is false if the member has no mirror yet.
-    case welcome(MirrorPolicy, promotions: Int, isBound: Bool)
+    case welcome(Mirroring.Policy, promotions: Int, isBound: Bool)
     /// The member has recorded whether it is paused.
     case paused(Bool)
     /// The member will never serve this mirror.

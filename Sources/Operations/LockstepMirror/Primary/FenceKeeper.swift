@@ -107,7 +107,7 @@ final class FenceKeeper: Sendable {
     }
 
     /// Fills in the fields of a status that describe the fence.
-    func describe(in status: inout MirrorStatus, at time: Int64) {
+    func describe(in status: inout NodeStatus.Mirror, at time: Int64) {
         state.withLock { state in
             status.refusal = state.refusal?.message
             status.hearsWitness = time < state.witnessLeaseEnd

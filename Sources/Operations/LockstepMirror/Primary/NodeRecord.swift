@@ -14,7 +14,7 @@ struct NodeRecord: Codable, Sendable, Equatable {
     var promotions = 0
     /// The fence that the mirror knows of. A promotion relies on this fence, so another fence counts only when the mirror
     /// has heard of it.
-    var policy: MirrorPolicy?
+    var policy: Mirroring.Policy?
     /// The time up to which the mirror had all updates when it fell behind, in nanoseconds since 1970.
     var mirroredUntil: Int64?
 }

@@ -4,10 +4,10 @@ import Logging
 
 /// A node of the primary cluster: `MirroredNode`, or the node of a simulation. `MirroredNode` documents the requirements.
 protocol PrimaryNode: Sendable {
-    var policy: MirrorPolicy { get }
+    var policy: Mirroring.Policy { get }
     var logger: Logger { get }
     var configuration: NodeConfiguration { get }
-    var view: View { get }
+    var view: ClusterView { get }
     var manifest: Manifest { get }
     var bytesWritten: Int { get }
 

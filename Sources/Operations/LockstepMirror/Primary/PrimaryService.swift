@@ -40,8 +40,8 @@ final class PrimaryService: MirrorService {
         }
     }
 
-    var status: MirrorStatus {
-        var status = MirrorStatus(policy: node.policy)
+    var status: NodeStatus.Mirror {
+        var status = NodeStatus.Mirror(policy: node.policy)
         let contact = shared.contact.withLock(\.self)
         status.isConnected = contact.isConnected
         status.lagSeconds = Double(contact.lagNanoseconds(at: now())) / 1e9

@@ -119,7 +119,7 @@ struct LeaseRevoker {
     }
 }
 
-extension MirrorPolicy {
+extension Mirroring.Policy {
     fileprivate var witness: NodeAddress? {
         if case .witness(let address) = self { address } else { nil }
     }

@@ -143,7 +143,7 @@ extension Mirror {
         return lines.joined(separator: "\n")
     }
 
-    private func describeFences(_ policies: [String: MirrorPolicy]) -> String {
+    private func describeFences(_ policies: [String: Mirroring.Policy]) -> String {
         let unfenced = policies.filter { $0.value == .noFence }.keys.sorted()
         guard unfenced.isEmpty else {
             return """

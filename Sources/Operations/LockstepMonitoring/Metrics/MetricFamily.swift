@@ -44,7 +44,7 @@ extension NodeReport {
 
     private func polledMetrics(by group: MetricFamily.Label) -> [MetricFamily] {
         let lags = Dictionary(grouping: groups.flatMap { $0.delayedBy }, by: \.name)
-        let topics = NodeProblem.Topic.allCases
+        let topics = NodeReport.Problem.Topic.allCases
         let topic: MetricFamily.Label = ("topic", topics.map(\.rawValue))
         let poller: MetricFamily.Label = ("poller", pollers.indices.map { "\($0)" })
         let member: MetricFamily.Label = ("member", members.map(\.name))
@@ -132,7 +132,7 @@ extension NodeReport {
 
     /// The gauges of the actors. Groups of one type of actor share their families.
     private var actorMetrics: [MetricFamily] {
-        var tables: [(table: GaugeTable, rows: [(group: String, row: GaugeTable.Row)])] = []
+        var tables: [(table: NodeStatus.GaugeTable, rows: [(group: String, row: NodeStatus.GaugeTable.Row)])] = []
         for group in groups {
             for table in group.replica.gauges {
                 let rows = table.rows.map { (group: group.name, row: $0) }

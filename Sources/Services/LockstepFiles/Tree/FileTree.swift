@@ -559,8 +559,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     // MARK: - Monitoring
 
-    package func gauges() -> [GaugeTable] {
-        var table = GaugeTable.files
+    package func gauges() -> [NodeStatus.GaugeTable] {
+        var table = NodeStatus.GaugeTable.files
         table.add(
             [],
             values: [inodes.count - orphans.count, usedBytes, capacity, openFiles.count, locks.count].map(Double.init))

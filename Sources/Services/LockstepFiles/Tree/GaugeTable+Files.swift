@@ -1,7 +1,7 @@
 import Lockstep
 
-extension GaugeTable {
-    static let files = GaugeTable(
+extension NodeStatus.GaugeTable {
+    static let files = NodeStatus.GaugeTable(
         "Files", labels: [],
         columns: [
             Column("lockstep_files", heading: "Files", help: "The files, directories and links."),

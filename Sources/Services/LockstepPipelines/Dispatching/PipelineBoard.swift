@@ -13,11 +13,11 @@ distributed actor PipelineBoard: GaugeReporting {
     @Query
     distributed func statuses() -> [PipelineStatus] { pipelines }
 
-    func gauges() -> [GaugeTable] {
-        func columns(_ prefix: String, _ entries: [(String, String, String)]) -> [GaugeTable.Column] {
-            entries.map { GaugeTable.Column("lockstep_\(prefix)_\($0)", heading: $1, help: $2) }
+    func gauges() -> [NodeStatus.GaugeTable] {
+        func columns(_ prefix: String, _ entries: [(String, String, String)]) -> [NodeStatus.GaugeTable.Column] {
+            entries.map { NodeStatus.GaugeTable.Column("lockstep_\(prefix)_\($0)", heading: $1, help: $2) }
         }
-        var whole = GaugeTable(
+        var whole = NodeStatus.GaugeTable(
             "Pipelines", labels: ["pipeline"],
             columns: columns(
                 "pipeline",
@@ -35,7 +35,7 @@ distributed actor PipelineBoard: GaugeReporting {
                     ("set_aside", "Set aside", "The requests that were set aside because their workers kept dying."),
                 ]))
         // The live page draws a table with these labels as a graph.
-        var stages = GaugeTable(
+        var stages = NodeStatus.GaugeTable(
             "Stages", labels: ["pipeline", "stage", "after"],
             columns: columns(
                 "stage",

@@ -7,7 +7,7 @@ package struct CommandRunner: Sendable {
         fileprivate let handle: StoreShard.Handle
 
         /// The members that have replicas of the shard.
-        package var replicas: [View.Member] { handle.group.members }
+        package var replicas: [ClusterView.Member] { handle.group.members }
 
         /// Returns when this node has written all of its replica's state to its disk.
         package func takeSnapshot() async throws { try await handle.group.takeSnapshot(whole: true) }

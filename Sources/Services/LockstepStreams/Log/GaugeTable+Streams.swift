@@ -1,7 +1,7 @@
 import Lockstep
 
-extension GaugeTable {
-    static let streams = GaugeTable(
+extension NodeStatus.GaugeTable {
+    static let streams = NodeStatus.GaugeTable(
         "Streams", labels: ["stream"],
         columns: [
             Column("lockstep_stream_partitions", heading: "Partitions", help: "The partitions of a stream."),
@@ -12,7 +12,7 @@ extension GaugeTable {
                 help: "The records that were ever appended to a stream."),
         ])
 
-    static let consumerGroups = GaugeTable(
+    static let consumerGroups = NodeStatus.GaugeTable(
         "Consumer groups", labels: ["consumer", "stream"],
         columns: [
             Column("lockstep_consumer_members", heading: "Members", help: "The members of a consumer group."),

@@ -640,11 +640,11 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     // MARK: - Monitoring
 
-    package func gauges() -> [GaugeTable] {
-        var streamTable = GaugeTable.streams
-        var groupTable = GaugeTable.consumerGroups
+    package func gauges() -> [NodeStatus.GaugeTable] {
+        var streamTable = NodeStatus.GaugeTable.streams
+        var groupTable = NodeStatus.GaugeTable.consumerGroups
         var budget = LogLimits.gaugedEntriesMax
-        for (name, stream) in streams.prefix(GaugeTable.rowsMax) where budget > 0 {
+        for (name, stream) in streams.prefix(NodeStatus.GaugeTable.rowsMax) where budget > 0 {
             let states = stream.partitions.compactMap { partitions[$0] }
             func sum(_ value: (Partition) -> Int) -> Double { states.reduce(0) { $0 + Double(value($1)) } }
             let keptRecords = sum { $0.end - $0.start }

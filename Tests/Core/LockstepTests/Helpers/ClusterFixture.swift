@@ -18,7 +18,7 @@ struct ClusterFixture: Sendable {
     var callTimeout = Duration.seconds(30)
     var stallTimeout: Duration?
     /// How many pollers a node has.
-    var pollers: @Sendable (_ node: String) -> PollerPlan = { _ in .automatic }
+    var pollers: @Sendable (_ node: String) -> NodeConfiguration.PollerPlan = { _ in .automatic }
     /// The log lines of all nodes.
     let log = LogLines()
 
@@ -88,13 +88,13 @@ extension NodeAddress {
 
 extension Node {
     /// Waits for a view of which something is true.
-    func view(where isWanted: (View) -> Bool) async throws -> View {
+    func view(where isWanted: (ClusterView) -> Bool) async throws -> ClusterView {
         for await view in views where isWanted(view) { return view }
         throw CancellationError()
     }
 
     /// The names of a view's members.
-    func names(in view: View) -> [String] { view.members.map(\.name) }
+    func names(in view: ClusterView) -> [String] { view.members.map(\.name) }
 }
 
 /// Leaves with all the nodes, at once.

@@ -1,5 +1,5 @@
 import Foundation
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepTesting
 import Synchronization
 import Testing

@@ -28,7 +28,7 @@ final class LogFixture: Sendable {
 
     /// Runs one node in each directory, named by the directory's first letter, while `body` uses the group "notes".
     func run(
-        _ directories: String..., signing: HistorySigning? = nil,
+        _ directories: String..., signing: GroupOptions.HistorySigning? = nil,
         body: ([Notebook.Handle]) async throws -> Void = { _ in }
     ) async throws {
         let joins = directories.map { directory in

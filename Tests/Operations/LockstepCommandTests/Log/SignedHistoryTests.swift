@@ -8,12 +8,12 @@ import Testing
 struct SignedHistoryTests {
     private let logs = LogFixture()
 
-    private func makeKey(_ name: String = "k") async throws -> HistorySigning {
+    private func makeKey(_ name: String = "k") async throws -> GroupOptions.HistorySigning {
         try await logs.expect("keygen --name \(name) --out @")
-        return HistorySigning(keyFile: logs["\(name).key"])
+        return GroupOptions.HistorySigning(keyFile: logs["\(name).key"])
     }
 
-    private func expectRefusal(_ signing: HistorySigning, says text: String) async throws {
+    private func expectRefusal(_ signing: GroupOptions.HistorySigning, says text: String) async throws {
         let before = try logs.files(in: "a")
         let error = await #expect(throws: LockstepError.self) { try await logs.run("a", signing: signing) }
         #expect(error?.message.contains(text) == true)

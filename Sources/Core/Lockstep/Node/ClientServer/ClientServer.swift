@@ -11,7 +11,7 @@ final class ClientServer: Sendable {
 
     /// Serves until ``stop()``, and tells clients of the views, and whether this node has a majority.
     init(
-        _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<View>,
+        _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<ClusterView>,
         majority: AsyncStream<Bool>, comingIn streams: StreamQueue?, logger: Logger
     ) throws {
         var listeners: [any ControlListener] = []

@@ -2,7 +2,7 @@ import Synchronization
 
 /// The latest catalogue of one incarnation of a node, for tasks that must not wait for the poller.
 final class CatalogueFeed: Sendable {
-    typealias Reading = (state: CatalogueState, view: View)
+    typealias Reading = (state: CatalogueState, view: ClusterView)
 
     private struct State {
         var latest: Reading?
@@ -27,7 +27,7 @@ final class CatalogueFeed: Sendable {
     /// The number of readings so far.
     var count: UInt64 { state.withLock { $0.count } }
 
-    private func publish(_ catalogue: CatalogueState, _ view: View) {
+    private func publish(_ catalogue: CatalogueState, _ view: ClusterView) {
         let readers = state.withLock { state in
             state.count += 1
             state.latest = (catalogue, view)

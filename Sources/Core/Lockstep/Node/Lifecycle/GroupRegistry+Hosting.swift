@@ -1,4 +1,5 @@
 import CLockstep
+@_spi(RawGroups) import LockstepEngine
 import LockstepLog
 import LockstepProtocol
 import Logging

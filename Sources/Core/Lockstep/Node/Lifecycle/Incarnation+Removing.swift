@@ -34,7 +34,7 @@ extension Incarnation {
     }
 
     /// Throws if a group would lose its state or be suspended without a member.
-    func checkDeparture(of member: View.Member, handsOver: Bool) async throws {
+    func checkDeparture(of member: ClusterView.Member, handsOver: Bool) async throws {
         let harms = try await within(NodeOrder.timeout / 2) { [registry] () -> [String] in
             try await registry.on(registry.pollers.first) { loop in
                 loop.catalogue.state.harms(without: member, in: loop.view, handsOver: handsOver)

@@ -12,7 +12,7 @@ package protocol MirrorServer: Sendable {
 
 /// The work that one incarnation of a node does for its mirror.
 package protocol MirrorService: Sendable {
-    var status: MirrorStatus { get }
+    var status: NodeStatus.Mirror { get }
 
     /// Ends the work. It does not block.
     func stop()
@@ -20,7 +20,7 @@ package protocol MirrorService: Sendable {
 
 /// The parts of one incarnation of a node that `LockstepMirror` needs: its logs, its fence and its port.
 package struct MirroredNode: Sendable {
-    package let policy: MirrorPolicy
+    package let policy: Mirroring.Policy
     private let incarnation: Incarnation
     private let log: NodeLog
     private let fence: Fence
@@ -39,7 +39,7 @@ package struct MirroredNode: Sendable {
 
     package var logger: Logger { log.logger }
     package var configuration: NodeConfiguration { log.configuration }
-    package var view: View { incarnation.membership.view }
+    package var view: ClusterView { incarnation.membership.view }
     package var manifest: Manifest { log.store.manifest }
     /// The bytes that this incarnation has written to its log.
     package var bytesWritten: Int { log.bytesWritten.load(ordering: .relaxed) }

@@ -13,8 +13,8 @@ extension Node {
     package var hasEnded: Bool { lifecycle.monitor.readiness.state == .out }
 
     /// Returns the present condition of each group on this node; none unless the node is a member.
-    package func groupStates() async -> [GroupReport.State] {
-        var states: [GroupReport.State] = []
+    package func groupStates() async -> [NodeReport.Group.State] {
+        var states: [NodeReport.Group.State] = []
         for channel in lifecycle.incarnation.registry.hosted {
             if let state = await channel.state { states.append(state) }
         }
@@ -51,7 +51,7 @@ extension Membership {
 
 extension CallChannel {
     /// The condition of the group on this node; nil if the group has failed or the node has left.
-    fileprivate var state: GroupReport.State? {
+    fileprivate var state: NodeReport.Group.State? {
         get async {
             // The poller throws only after the node has left.
             try? await onPoller { loop, shard in

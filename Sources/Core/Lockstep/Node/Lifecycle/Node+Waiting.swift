@@ -12,8 +12,8 @@ extension Node {
     /// - Throws: ``LockstepError/Code/timedOut``; ``LockstepError/Code/notMember`` or ``LockstepError/Code/excluded`` when
     ///   the node is out of the cluster for good; or `CancellationError`.
     @discardableResult
-    public func wait(forMembers count: Int, timeout: Duration = .seconds(30)) async throws -> View {
-        try await withThrowingTaskGroup(of: View.self) { [membership] tasks in
+    public func wait(forMembers count: Int, timeout: Duration = .seconds(30)) async throws -> ClusterView {
+        try await withThrowingTaskGroup(of: ClusterView.self) { [membership] tasks in
             tasks.addTask {
                 for await view in membership.views where view.members.count >= count { return view }
                 try Task.checkCancellation()

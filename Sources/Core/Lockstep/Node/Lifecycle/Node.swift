@@ -1,4 +1,5 @@
 import Distributed
+@_spi(RawGroups) import LockstepEngine
 import LockstepFabric
 import LockstepLog
 import LockstepNetwork
@@ -66,7 +67,7 @@ public final class Node: Sendable {
     }
 
     /// The views of the cluster, beginning with the current one; each caller gets a sequence of its own.
-    public var views: AsyncStream<View> { membership.views }
+    public var views: AsyncStream<ClusterView> { membership.views }
 
     /// Makes this node's replica of a group, and returns the handle to call the group.
     ///
@@ -134,6 +135,7 @@ public final class Node: Sendable {
     ///   - options: The size of this node's ring, and whether it sends.
     ///   - make: Creates the receiver, on the poller's thread, which it never leaves.
     /// - Throws: ``LockstepError``.
+    @_spi(RawGroups)
     public func hostRaw<Receiver: RawReceiver>(
         _ group: GroupID, order: RawOrder = .total, placement: ReplicaPlacement = .everyone,
         options: GroupOptions = GroupOptions(),
@@ -251,7 +253,7 @@ public final class Node: Sendable {
 
     /// Runs a measurement on the poller, which does nothing else meanwhile.
     package func runOnPoller<Value: Sendable>(
-        _ body: @escaping @Sendable (any Fabric, View) -> Value
+        _ body: @escaping @Sendable (any Fabric, ClusterView) -> Value
     ) async throws -> Value {
         let registry = lifecycle.incarnation.registry
         return try await registry.on(registry.pollers.first) { loop in loop.withFabric(body) }

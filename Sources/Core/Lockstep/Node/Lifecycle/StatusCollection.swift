@@ -6,9 +6,9 @@ extension GroupRegistry {
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     func status(
-        ofCluster cluster: String, _ changes: [ViewChangeReport], rdma: NodeStatus.RDMA?, silent: Set<UInt64>,
+        ofCluster cluster: String, _ changes: [ClusterView.ChangeReport], rdma: NodeStatus.RDMA?, silent: Set<UInt64>,
         hashingState: Bool,
-        link: (View.Member) -> (NodeStatus.Link, reason: String)?
+        link: (ClusterView.Member) -> (NodeStatus.Link, reason: String)?
     ) async throws -> NodeStatus {
         let pollers = try await pollerStatuses()
         let view = view

@@ -60,7 +60,7 @@ extension Membership {
     var hasMajority: Bool { machine.hasMajority }
 
     /// Tells another member to leave at once. A member that is silent is left out without being told.
-    func remove(_ member: View.Member) throws {
+    func remove(_ member: ClusterView.Member) throws {
         if let ending { throw ending }
         guard hasMajority else {
             throw LockstepError(

@@ -110,7 +110,7 @@ extension Membership {
 
     /// Hands a view to the pollers. The cluster's first view has no installation.
     func begin(_ next: MembershipView, by installation: Installation?) throws {
-        let view = try View(next, me: me, change: installation.map(View.Change.init))
+        let view = try ClusterView(next, me: me, change: installation.map(ClusterView.Change.init))
         let memories = try next.members.filter { $0 != me }.reduce(into: [Peer: any PeerMemory]()) { memories, member in
             memories[member.peer] = try mirrors[member.incarnation] ?? UnreachedMemory(size: member.node.regionSize)
         }
@@ -135,7 +135,7 @@ extension Membership {
         joined.succeed(())
     }
 
-    private func startPollers(in view: View, _ memories: [Peer: any PeerMemory], hasCatalogue: Bool)
+    private func startPollers(in view: ClusterView, _ memories: [Peer: any PeerMemory], hasCatalogue: Bool)
         throws(LockstepError)
     {
         let pollers = resources.pollers
@@ -167,7 +167,7 @@ extension Membership {
     }
 
     /// Publishes a view to joining nodes, and to the tasks of this node.
-    private nonisolated func publish(_ view: View) {
+    private nonisolated func publish(_ view: ClusterView) {
         do {
             try rendezvous.setMembers(view.members.map { MeshNode($0) }, view: view.number)
         } catch {
@@ -185,7 +185,9 @@ extension Membership: MembershipPort {
 
     package nonisolated func noteCatalogue(in view: UInt64) { tell { $0.machine.noteInstalled(view) } }
 
-    package nonisolated func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {
+    package nonisolated func requestState(
+        of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64
+    ) {
         tell { $0.exchange.ask(sources, for: group, shard: shard, in: view) }
     }
 

@@ -41,19 +41,19 @@ public actor Membership {
     var holderAlarm: Task<Void, any Error>?
 
     /// The reports of the last 16 view changes, as this node saw them, the latest last.
-    public private(set) var changes: [ViewChangeReport] = []
+    public private(set) var changes: [ClusterView.ChangeReport] = []
 
     /// The nodes that were put in quarantine and have not returned, by name.
-    public var quarantines: [Quarantine] { resources.pollers.quarantines }
+    public var quarantines: [ClusterView.Quarantine] { resources.pollers.quarantines }
 
     /// The names of the members of which a majority complains. They stay in the view as long as the cluster needs them.
     public var slowMembers: [String] { ending == nil ? machine.slowMembers.map(\.name) : [] }
 
     /// The view that this node is in, or was in last.
-    public nonisolated var view: View { feed.current }
+    public nonisolated var view: ClusterView { feed.current }
 
     /// The views of this node, beginning with the current one, until it is out of the cluster.
-    public nonisolated var views: AsyncStream<View> { feed.stream() }
+    public nonisolated var views: AsyncStream<ClusterView> { feed.stream() }
 
     // MARK: - Peers
 
@@ -80,7 +80,7 @@ public actor Membership {
     }
 
     /// Returns the size of the RDMA packets to a member; nil if RDMA does not connect the member.
-    package nonisolated func rdmaPacketSize(to member: View.Member) -> VerbsPacketSize? {
+    package nonisolated func rdmaPacketSize(to member: ClusterView.Member) -> VerbsPacketSize? {
         (inbox.mirror(of: member.incarnation) as? VerbsMemory)?.packetSize
     }
 
@@ -120,7 +120,7 @@ public actor Membership {
         self.inbox = inbox
         self.logger = logger
         // No task sees view 0: the join returns when a real one is published.
-        self.feed = try feed ?? ViewFeed(View(MembershipView(number: 0, members: [me]), me: me))
+        self.feed = try feed ?? ViewFeed(ClusterView(MembershipView(number: 0, members: [me]), me: me))
         exchange = StateExchange(pollers: resources.pollers, mesh: rendezvous.mesh) {
             inbox.mirror(of: $0).map { $0 is SharedMemoryMirror }
         }
@@ -185,7 +185,7 @@ public actor Membership {
         for effect in effects { perform(effect) }
         if isGreeting { fabric.notify(PeerSet(places.keys), of: Doorbell.all) { true } }
         if resources.pollers.lease.set(until: machine.leaseEnd) { resources.pollers.run { $0.noteLease() } }
-        if let report = machine.takeReport().flatMap({ ViewChangeReport($0) }) {
+        if let report = machine.takeReport().flatMap({ ClusterView.ChangeReport($0) }) {
             changes = (changes + [report]).suffix(16)
             logger.info("the view has changed", metadata: ["change": "\(report)"])
         }
@@ -209,7 +209,7 @@ public actor Membership {
     /// > since are lost. Make sure that their processes have ended. A forgotten member that comes back is refused, and
     /// > joins anew.
     ///
-    /// - Parameter names: The names of the members, as ``View/members`` has them.
+    /// - Parameter names: The names of the members, as ``ClusterView/members`` has them.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is no member.
     public func forget(_ names: [String]) throws {
         if let ending { throw ending }

@@ -276,7 +276,7 @@ package final class Probation: Sendable {
     }
 
     /// Answers with the result of a trial. Nodes that ask at the same time share one trial.
-    private func tellSpeed(to node: UInt64, as number: UInt64, in view: View) {
+    private func tellSpeed(to node: UInt64, as number: UInt64, in view: ClusterView) {
         let isFirst = state.withLock { state in
             if state.askers.count < Self.askersMax { state.askers.append((node, number)) }
             return state.askers.count == 1

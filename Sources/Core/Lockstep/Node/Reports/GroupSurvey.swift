@@ -43,7 +43,7 @@ final class GroupSurvey: Sendable {
         /// The catalogue at the first poller's last answer.
         var catalogue: CatalogueState?
         /// The last answers about each group, by its shard.
-        var groups: [GroupReport?] = []
+        var groups: [NodeReport.Group?] = []
         /// The shards that pollers have read since the last reading.
         var fresh: [Int] = []
         /// The fresh shards in which a member was behind.
@@ -104,7 +104,7 @@ final class GroupSurvey: Sendable {
         }
         // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
         if case let delayed = state.withLock({ $0.delayed }), !delayed.isEmpty {
-            await sleepUnlessCancelled(for: GroupReport.shortDelay)
+            await sleepUnlessCancelled(for: NodeReport.Group.shortDelay)
             await ask(pollers) { [self] in read(delayed[...], in: $0, of: $1, isComplete: false) }
         }
         let (fresh, isAnswered) = state.withLock { state in
@@ -124,7 +124,7 @@ final class GroupSurvey: Sendable {
             return report
         }
         report.groups = shards.indices.map { index in
-            var group = known.groups[shards[index]] ?? GroupReport(channels[index])
+            var group = known.groups[shards[index]] ?? NodeReport.Group(channels[index])
             group.busySeconds = max(
                 report.pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: shards[index])))
             return group
@@ -189,7 +189,7 @@ final class GroupSurvey: Sendable {
         engine.value.restingView = groupState == .active && delayedBy.isEmpty && !isApart ? loop.view.number : nil
         let isFree = state.withLock { state in
             state.fresh.append(shard)
-            if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
+            if state.groups[shard] == nil { state.groups[shard] = NodeReport.Group(name: name, poller: poller.index) }
             state.groups[shard]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
             state.groups[shard]?.noteCommonPause(in: pauseView, at: now())
             if !delayedBy.isEmpty { state.delayed.append(shard) }
@@ -234,7 +234,7 @@ final class GroupSurvey: Sendable {
         let counts = histogram.counts
         let uses = [calls, kept.changes, kept.bytes, ring, channel.past.withLock { $0 }?.use]
         state.withLock { state in
-            var group = state.groups[shard].take() ?? GroupReport(channel)
+            var group = state.groups[shard].take() ?? NodeReport.Group(channel)
             group.replicas = replicas
             group.waitingSenders = senders
             if counts.count > 0 { group.latency = counts }
@@ -247,7 +247,7 @@ final class GroupSurvey: Sendable {
 
 extension ShardEngine {
     /// Returns the state of the group, apart from a failure, which its queue knows.
-    func state(in view: View, _ catalogue: CatalogueState) -> (GroupReport.State, reason: String?) {
+    func state(in view: ClusterView, _ catalogue: CatalogueState) -> (NodeReport.Group.State, reason: String?) {
         if let dispute = catalogue.dispute(in: group) { return (.suspended, dispute.message) }
         if let suspension = catalogue.suspension(of: group) {
             return (.suspended, LockstepError.suspended(group, suspension).message)
@@ -261,7 +261,7 @@ extension ShardEngine {
     }
 }
 
-extension GroupReport {
+extension NodeReport.Group {
     fileprivate init(_ channel: CallChannel) { self.init(name: channel.group.name, poller: channel.queue.poller.index) }
 
     /// Changes the state, unless the group has failed: that lasts, and its poller may not know it.

@@ -24,7 +24,7 @@ extension NodeReport {
         for index in groups.indices {
             let name = groups[index].name
             groups[index].log = histories[name].map { history in
-                GroupReport.Log(
+                NodeReport.Group.Log(
                     version: history.end.version, snapshotVersion: history.snapshots.last?.position.version,
                     bytes: log.store.bytesOnDisk(of: name))
             }

@@ -31,7 +31,7 @@ public struct NodeReport: Sendable {
         /// The bytes that the node has written to its log since it joined.
         public let writtenBytes: Int
         /// The times that it took to make a batch of updates durable.
-        public let writes: DurationCounts
+        package let writes: DurationCounts
         /// The size of the log files that belong to no group, and are kept for later entries.
         public internal(set) var spareBytes = 0
     }
@@ -59,7 +59,7 @@ public struct NodeReport: Sendable {
     /// True while this node is in quarantine, has failed its probation, or does not reach a member to join. ``notReady`` has the reason.
     public internal(set) var isKeptOut = false
     /// The other nodes that were put in quarantine, and have not returned.
-    public internal(set) var quarantines: [Quarantine] = []
+    public internal(set) var quarantines: [ClusterView.Quarantine] = []
     /// The names of the members that a majority finds slow, and that are still in the view.
     public internal(set) var slowMembers: [String] = []
     /// The exclusions and the returns of other members that this node has seen since it started.
@@ -67,28 +67,28 @@ public struct NodeReport: Sendable {
     /// The number of the view; nil unless the node is a member.
     public internal(set) var view: UInt64?
     /// The members of the view, in rank order.
-    public internal(set) var members: [View.Member] = []
+    public internal(set) var members: [ClusterView.Member] = []
     /// The fabric by which this node reaches each other member, by the member's incarnation.
     public internal(set) var links: [UInt64: NodeStatus.Link] = [:]
     /// The number of members that the configuration expects.
     public internal(set) var expected = 0
     var seeds: [NodeAddress] = []
     /// The last view changes, oldest first.
-    public internal(set) var changes: [ViewChangeReport] = []
+    public internal(set) var changes: [ClusterView.ChangeReport] = []
     /// The incarnations of the members that are dead or silent.
     public internal(set) var silent: Set<UInt64> = []
     /// False if the node hears less than a majority of its view, and therefore delivers nothing new.
     public internal(set) var hearsMajority = true
     /// The number of further failures that the cluster survives.
-    public internal(set) var tolerance: FailureTolerance?
+    public internal(set) var tolerance: GroupStatus.FailureTolerance?
     /// The pollers, by their numbers.
     public internal(set) var pollers: [PollerReport] = []
     /// The groups, in the order in which the node has hosted them.
-    public internal(set) var groups: [GroupReport] = []
+    public internal(set) var groups: [NodeReport.Group] = []
     /// The data directory; nil if the node has none.
     public internal(set) var disk: DiskReport?
     /// The state of the mirror; nil without ``NodeConfiguration/mirror``.
-    public internal(set) var mirror: MirrorStatus?
+    public internal(set) var mirror: NodeStatus.Mirror?
     /// The time at which the node's certificate expires, in seconds since 1970; nil without TLS.
     public internal(set) var certificateExpiry: Int?
     /// The resources that have a limit, one entry for each kind. Among the resources of groups, the fullest counts.
@@ -99,10 +99,10 @@ public struct NodeReport: Sendable {
     public internal(set) var clockStepSeconds = 0.0
     /// The clocks that were found wrong in the last ten minutes.
     var wrongClocks: [WrongClock] = []
-    /// The members that most of the recent readings have found delaying a group by ``GroupReport/shortDelay`` or more.
+    /// The members that most of the recent readings have found delaying a group by ``NodeReport/Group/shortDelay`` or more.
     var oftenLate: [String] = []
     /// The faults that the node has found, each with its fix.
-    public internal(set) var problems: [NodeProblem] = []
+    public internal(set) var problems: [NodeReport.Problem] = []
 
     /// The reason why callers should use another node; nil if this node is ready.
     public var notReady: String? {
@@ -113,7 +113,7 @@ public struct NodeReport: Sendable {
     }
 
     /// The locks, semaphores and elections that are held.
-    public var locks: [LockStatus] { groups.flatMap { $0.replica.locks } }
+    public var locks: [NodeStatus.Lock] { groups.flatMap { $0.replica.locks } }
 
     /// Adds resources of the node itself.
     mutating func add(_ uses: [ResourceUse]) {

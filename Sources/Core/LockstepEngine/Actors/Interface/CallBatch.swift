@@ -1,6 +1,7 @@
 import Synchronization
 
 /// The updates of a batch, for the code that ``Replicated(level:)`` generates. The handle's `batch` fills it.
+@_documentation(visibility: internal)
 public struct CallBatch: Sendable {
     @usableFromInline var calls = CallList()
     @usableFromInline let results = BatchResults()

@@ -14,7 +14,7 @@ package protocol ClientCalling: AnyObject, Sendable {
     /// The nanoseconds since the client sent the last message that the group has received.
     var silence: Int64 { get }
     /// The members of the cluster.
-    var members: [View.Member] { get }
+    var members: [ClusterView.Member] { get }
 
     /// Encodes an update and hands it to the client's thread.
     func send(
@@ -28,7 +28,7 @@ package protocol ClientCalling: AnyObject, Sendable {
 
     /// Runs a query at any member, or a query or a direct method at the given member, and returns the encoded result.
     nonisolated(nonsending) func ask(
-        _ member: View.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ member: ClusterView.Member?, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
         _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8]
 

@@ -10,7 +10,7 @@ extension ReplicatedHandle {
     /// there, on a thread of its own. It keeps two such instances while queries continue, so ascending versions are quick.
     ///
     /// A query throws ``LockstepError/Code/historyUnavailable`` if the version is still to come, or older than this node's log
-    /// (``SnapshotPolicy/retention``). It throws ``LockstepError/Code/unsupported`` for a group in memory, as do all other calls.
+    /// (``GroupOptions/SnapshotPolicy/retention``). It throws ``LockstepError/Code/unsupported`` for a group in memory, as do all other calls.
     public func at(version: UInt64) -> Self { Self(group.at(.version(version))) }
 
     /// Returns a handle whose queries see the updates of a durable group up to a time (``UpdateContext/now``), and no others.

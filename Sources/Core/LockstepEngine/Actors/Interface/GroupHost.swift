@@ -1,4 +1,5 @@
 /// A place at which a library hosts its groups: a `Node`, or a member of one of Lockstep's simulations.
+@_documentation(visibility: internal)
 public protocol GroupHost: Sendable {
     /// Makes the replica of a group: see ``Node/host(_:placement:options:_:)``.
     func host<Replica: ReplicatedActor>(

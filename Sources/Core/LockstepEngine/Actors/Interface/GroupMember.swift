@@ -10,12 +10,13 @@
 /// (the member has no replica in the present view), ``LockstepError/Code/notExecuted``, or another that says so. It may
 /// have run if the code is ``LockstepError/Code/outcomeUnknown`` or ``LockstepError/Code/noAnswer``. The method's own
 /// error arrives as ``LockstepError/Code/methodThrew``, with its description.
+@_documentation(visibility: internal)
 public struct GroupMember<Replica: ReplicatedActor>: Sendable {
     private let group: Group<Replica>
     /// The member that receives the calls.
-    public let member: View.Member
+    public let member: ClusterView.Member
 
-    init(_ group: Group<Replica>, _ member: View.Member) {
+    init(_ group: Group<Replica>, _ member: ClusterView.Member) {
         self.group = group
         self.member = member
     }
@@ -42,7 +43,7 @@ public struct GroupMember<Replica: ReplicatedActor>: Sendable {
 extension Group {
     /// The replicas of the present view, in rank order; before the group is active, and in a client, the members of the
     /// cluster.
-    public var members: [View.Member] {
+    public var members: [ClusterView.Member] {
         switch way {
         case .member(let channel): channel.current.members
         case .client(let client): client.members
@@ -51,13 +52,13 @@ extension Group {
     }
 
     /// The group at one member alone. The handle's `on(_:)` wraps it with the methods of the actor.
-    public func on(_ member: View.Member) -> GroupMember<Replica> { GroupMember(self, member) }
+    public func on(_ member: ClusterView.Member) -> GroupMember<Replica> { GroupMember(self, member) }
 
     /// The group at the next replica in rank order, wrapping around; nil if there is no other replica, and in a client.
     public var next: GroupMember<Replica>? { memberChannel?.next.map { GroupMember(self, $0) } }
 
     fileprivate nonisolated(nonsending) func ask<Value: Sendable>(
-        _ member: View.Member, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,
+        _ member: ClusterView.Member, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,
         decode: ([UInt8]) throws -> Value
     ) async throws -> Value {
         switch way {

@@ -1,6 +1,7 @@
 import Distributed
 
 /// Collects the arguments of a call through an actor reference.
+@_documentation(visibility: internal)
 public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
     /// Arguments can be encoded and cross threads.
     public typealias SerializationRequirement = any Codable & Sendable
@@ -30,6 +31,7 @@ public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
 }
 
 /// Required by Swift and never used: incoming calls are dispatched by method number, never by name.
+@_documentation(visibility: internal)
 public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
     /// The requirement on the types of decoded arguments.
     public typealias SerializationRequirement = any Codable & Sendable
@@ -52,6 +54,7 @@ public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
 }
 
 /// Required by Swift and never used.
+@_documentation(visibility: internal)
 public struct LockstepResultHandler: DistributedTargetInvocationResultHandler {
     /// The requirement on the types of results.
     public typealias SerializationRequirement = any Codable & Sendable

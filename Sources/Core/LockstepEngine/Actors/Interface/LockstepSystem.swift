@@ -59,7 +59,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var skipError: LockstepError?
         var isReplaying = false
         /// The replicas of the group, and this node's place among them.
-        var replicas: [View.Member]
+        var replicas: [ClusterView.Member]
         var place: Int
     }
 
@@ -244,7 +244,7 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// Enters a view with these replicas, which all support `level`.
-    func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+    func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         running.value.context.enter(view, replicas, at: level)
         running.value.replicas = replicas
         running.value.effects.parts.keep(from: replicas)
@@ -259,7 +259,7 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// Returns the replica at a place among the group's replicas.
-    func member(_ place: Int) -> View.Member { running.value.replicas[place] }
+    func member(_ place: Int) -> ClusterView.Member { running.value.replicas[place] }
 
     /// This node's place among the replicas.
     var place: Int { running.value.place }

@@ -1,4 +1,5 @@
 /// The destination of a call that is left for later. Code that ``Replicated(level:)`` generates encodes the call.
+@_documentation(visibility: internal)
 public struct Outlet: Sendable {
     private enum Destination {
         case timer(LockstepSystem, due: Timestamp, name: String?)
@@ -114,6 +115,7 @@ extension LockstepSystem {
 
 /// The interface through which an update leaves an actor's updates for later. ``Replicated(level:)`` generates the
 /// conforming type.
+@_documentation(visibility: internal)
 public protocol DeferredCalls: Sendable {
     /// Creates a value that encodes calls for an outlet.
     init(_ outlet: Outlet)

@@ -2,6 +2,7 @@
 /// conforming type.
 ///
 /// The value is valid while the condition runs. Later use stops the program, so the replica cannot escape.
+@_documentation(visibility: internal)
 public protocol ReplicaQueries {
     /// The actor that is asked.
     associatedtype Replica: ReplicatedActor
@@ -11,6 +12,7 @@ public protocol ReplicaQueries {
 }
 
 /// This node's replica while a condition runs, for the code that ``Replicated(level:)`` generates.
+@_documentation(visibility: internal)
 public struct QueriedReplica<Replica: ReplicatedActor> {
     private let replica: Replica
 

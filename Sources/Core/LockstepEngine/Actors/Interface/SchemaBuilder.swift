@@ -1,4 +1,5 @@
 /// Collects the schema of a replicated actor. Code that ``Replicated(level:)`` generates fills it.
+@_documentation(visibility: internal)
 public struct SchemaBuilder {
     private let type: String
     private let level: Int

@@ -29,14 +29,14 @@ public struct UpdateContext: Sendable {
     /// The session of the client that called; nil if a member did.
     public internal(set) var client: SessionKey?
     /// The member that made the call; for a client, the member that it called through.
-    public var caller: View.Member { callers[callerPlace] }
+    public var caller: ClusterView.Member { callers[callerPlace] }
     /// The level of the group: the least of its replicas' releases (``Replicated(level:)``). It never falls, and it rises
     /// between two updates, the same two on every replica.
     public private(set) var level = 1
 
     let group: GroupID
     /// The replicas of the group.
-    private var callers: [View.Member]
+    private var callers: [ClusterView.Member]
     private var callerPlace = 0
     /// A seed that differs for each group name.
     private let groupSeed: UInt64
@@ -44,7 +44,7 @@ public struct UpdateContext: Sendable {
     /// A seed that differs for each group name, each history and each view.
     private var viewSeed: UInt64 = 0
 
-    init(view: View, group: GroupID) {
+    init(view: ClusterView, group: GroupID) {
         callers = view.members
         self.group = group
         groupSeed = StableHash.of(group.name)
@@ -57,7 +57,7 @@ public struct UpdateContext: Sendable {
     }
 
     /// Enters a view with these replicas, which all support `level`.
-    mutating func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+    mutating func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         callers = replicas
         callerPlace = 0
         viewNumber = view.number

@@ -1,6 +1,7 @@
 import LockstepProtocol
 
 /// Messages of a raw group that are delivered at once, in their order. It lasts as long as the call that hands it over.
+@_spi(RawGroups)
 public struct RawBatch: ~Copyable {
     @usableFromInline let messages: UnsafeBufferPointer<OrderedMulticast.Message>
 

@@ -11,6 +11,7 @@ import LockstepProtocol
 ///
 /// Bytes are written where the other members read them: into this node's ring. When it is full, tasks wait, in the
 /// order in which they came. A closure that throws withdraws its message.
+@_spi(RawGroups)
 public struct RawGroup<Receiver: RawReceiver>: Sendable {
     private let channel: CallChannel
 

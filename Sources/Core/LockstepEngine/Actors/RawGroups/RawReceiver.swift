@@ -13,6 +13,7 @@ import LockstepProtocol
 /// ```
 ///
 /// It runs on the poller, which does nothing else meanwhile.
+@_spi(RawGroups)
 public protocol RawReceiver: SendableMetatype {
     /// Takes the next message. The bytes lie in the sender's memory and are gone afterwards.
     mutating func receive(_ message: RawMessage, _ bytes: RawSpan)
@@ -22,6 +23,7 @@ public protocol RawReceiver: SendableMetatype {
     mutating func receive(_ batch: borrowing RawBatch)
 }
 
+@_spi(RawGroups)
 extension RawReceiver {
     /// Takes the messages one by one.
     @inlinable
@@ -31,6 +33,7 @@ extension RawReceiver {
 }
 
 /// The sender and position of a raw message.
+@_spi(RawGroups)
 public struct RawMessage: Sendable, Hashable {
     /// The sender's position among the members that receive in the group, in rank order.
     public let sender: Int
@@ -45,6 +48,7 @@ public struct RawMessage: Sendable, Hashable {
 }
 
 /// The order in which a raw group delivers.
+@_spi(RawGroups)
 public enum RawOrder: Sendable, Hashable {
     /// In one total order, as soon as every member holds a message.
     case total

@@ -5,7 +5,7 @@ import LockstepProtocol
 extension ActorReplica {
     package var hasState: Bool { true }
 
-    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         if let epoch {
             history.value.note(epoch.view, epoch.replicas, counts.value)
             history.value.begin(view)

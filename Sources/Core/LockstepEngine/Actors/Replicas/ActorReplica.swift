@@ -33,7 +33,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     let queue: SendQueue
     let driver: EffectDriver
     /// The view that the replica is in, the replicas there, and the level that they all support.
-    var epoch: (view: View, replicas: [View.Member], level: Int)?
+    var epoch: (view: ClusterView, replicas: [ClusterView.Member], level: Int)?
     /// The last view in the log of a durable group.
     var loggedView: LoggedView?
     package var skippedEntries: Set<LogEntryID> = []
@@ -81,7 +81,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
 
     deinit { Self.releaseState(of: actor, to: initialState) }
 
-    package var divergence: Divergence? { audit.value.divergence }
+    package var divergence: GroupStatus.Divergence? { audit.value.divergence }
 
     package var updates: UInt64 { counts.value.updates }
 
@@ -266,7 +266,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         guard auditsResults else { return hash }
         return { [resultsHash] in
             var hasher = hash()
-            hasher.combine(resultsHash, named: Divergence.results)
+            hasher.combine(resultsHash, named: GroupStatus.Divergence.results)
             return hasher
         }
     }
@@ -554,7 +554,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         if let hash = audit.value.ofLargeState.take(), hash.version > audit.value.restoredVersion { publish(hash) }
         var hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)
         if auditsResults {
-            hasher.combine(resultsHash, named: Divergence.results)
+            hasher.combine(resultsHash, named: GroupStatus.Divergence.results)
             // Replicas whose states have differed once never have equal hashes again.
             resultsHash = hasher.finalize()
         }

@@ -30,7 +30,7 @@ struct CallHistory {
     var use: ResourceUse { ResourceUse(.keptOutcomes, views.count, of: Self.viewsMax) }
 
     /// Records how a view has ended.
-    mutating func note(_ view: View, _ replicas: [View.Member], _ counts: ReplicaCounts) {
+    mutating func note(_ view: ClusterView, _ replicas: [ClusterView.Member], _ counts: ReplicaCounts) {
         var members: [Int: Member] = [:]
         for (place, replica) in replicas.enumerated() {
             let skipped = counts.skipped.compactMap { $0.place == place ? $0.number : nil }
@@ -42,7 +42,7 @@ struct CallHistory {
     }
 
     /// Records the members' ranks in the view that begins.
-    mutating func begin(_ view: View) {
+    mutating func begin(_ view: ClusterView) {
         guard let last = views.indices.last else { return }
         for member in view.members {
             for (rank, ended) in views[last].members where ended.incarnation == member.incarnation {

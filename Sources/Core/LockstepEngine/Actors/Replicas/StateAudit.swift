@@ -42,7 +42,7 @@ struct StateAudit {
     private var ownMax: Int { leavesOut ? 16 : 1 << 14 }
     /// The last version at which each other member had the same state.
     private var agreedVersions: [String: UInt64] = [:]
-    private var firstDifference: Divergence?
+    private var firstDifference: GroupStatus.Divergence?
     /// The version at which the replica was last given its state.
     private(set) var restoredVersion: UInt64 = 0
     /// The pauses between this view's requests for a poll, by the member that differs.
@@ -63,7 +63,7 @@ struct StateAudit {
         self.leavesOut = leavesOut
     }
 
-    var divergence: Divergence? {
+    var divergence: GroupStatus.Divergence? {
         var divergence = firstDifference
         divergence?.keys = keys
         return divergence
@@ -117,7 +117,8 @@ struct StateAudit {
         guard firstDifference?.isRepaired != false else { return (properties, false) }
         if firstDifference != nil { keys = [:] }
         let first = min((agreedVersions[member] ?? 0) + 1, report.version)
-        firstDifference = Divergence(member: member, versions: first...report.version, properties: properties)
+        firstDifference = GroupStatus.Divergence(
+            member: member, versions: first...report.version, properties: properties)
         return (properties, true)
     }
 

@@ -25,7 +25,7 @@ final class BlockRelay {
     private var firstLink = 0
 
     /// - Parameter peers: The members whose memory this node does not share.
-    init(_ store: BulkStore, in view: View, with peers: [Peer], on fabric: any Fabric) {
+    init(_ store: BulkStore, in view: ClusterView, with peers: [Peer], on fabric: any Fabric) {
         self.store = store
         me = view.me.peer
         self.view = view.number

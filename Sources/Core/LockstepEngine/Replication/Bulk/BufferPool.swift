@@ -88,7 +88,7 @@ package final class BufferPool: Sendable {
     private struct State {
         var buffers: [Buffer?]
         var mesh: (any MeshPort)?
-        var view: View?
+        var view: ClusterView?
         /// The regions of the other members of this host, valid until the view ends.
         var mirrors: [Peer: Mirror] = [:]
         var isTrimming = false
@@ -204,7 +204,9 @@ package final class BufferPool: Sendable {
 
     /// Notes that some members of this host will read a message in a buffer. `reply` gets a ``BulkStore/Outcome`` when all of them have
     /// mapped the buffer.
-    func share(_ loan: Loan, for message: UInt64, with readers: [View.Member], in view: UInt64, reply: PendingReply) {
+    func share(
+        _ loan: Loan, for message: UInt64, with readers: [ClusterView.Member], in view: UInt64, reply: PendingReply
+    ) {
         let outcome = state.withLock { state -> BulkStore.Outcome? in
             guard let me = state.view?.me, state.view?.number == view, var buffer = state.buffers[loan.slot] else {
                 return .viewEnded
@@ -258,7 +260,7 @@ package final class BufferPool: Sendable {
         }
     }
 
-    func enter(_ view: View, _ mirrors: [Peer: Mirror]) {
+    func enter(_ view: ClusterView, _ mirrors: [Peer: Mirror]) {
         state.withLock { state in
             state.view = view
             state.mirrors = mirrors

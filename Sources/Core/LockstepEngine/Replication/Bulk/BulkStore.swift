@@ -92,7 +92,7 @@ package final class BulkStore: Sendable {
     /// - Returns: The result of `order`, if there is one, and the outcome.
     /// - Throws: ``LockstepError/Code/notExecuted`` at the deadline, `CancellationError`, or the error of `order`.
     nonisolated(nonsending) func spread<Value>(
-        _ message: Staged, to replicas: [View.Member], in view: UInt64, by deadline: Int64,
+        _ message: Staged, to replicas: [ClusterView.Member], in view: UInt64, by deadline: Int64,
         order: nonisolated(nonsending) (BulkDescriptor) async throws -> Value?
     ) async throws -> (value: Value?, outcome: Outcome) {
         let id = randomNumber() | 1
@@ -150,7 +150,7 @@ package final class BulkStore: Sendable {
     )
 
     /// Groups the receivers by the bytes that they will read.
-    private static func transfers(of message: Staged, to receivers: [View.Member]) -> [BlockRelay.Transfer] {
+    private static func transfers(of message: Staged, to receivers: [ClusterView.Member]) -> [BlockRelay.Transfer] {
         guard let shares = message.loan.envelope.shares else {
             return [BlockRelay.Transfer(receivers: PeerSet(receivers.map(\.peer)), ranges: [0..<message.range.count])]
         }
@@ -221,7 +221,7 @@ package final class BulkStore: Sendable {
     // MARK: - Views, on the first poller
 
     /// Begins a view. Returns its relay; nil if all members share this node's memory.
-    func enter(_ view: View, on fabric: any Fabric, relaying: @escaping Relaying) -> BlockRelay? {
+    func enter(_ view: ClusterView, on fabric: any Fabric, relaying: @escaping Relaying) -> BlockRelay? {
         let others = view.members.map(\.peer).filter { $0 != view.me.peer }
         let near = others.filter(fabric.sharesMemory)
         pool.enter(view, Dictionary(uniqueKeysWithValues: near.map { ($0, fabric.mirror(of: $0)) }))
@@ -243,7 +243,7 @@ package final class BulkStore: Sendable {
     }
 
     /// Drops all that only earlier views needed. Every poller must have begun `view`.
-    func forget(before view: View) {
+    func forget(before view: ClusterView) {
         let members = Set(view.members.map(\.incarnation))
         _ = state.withLock { state in
             defer {

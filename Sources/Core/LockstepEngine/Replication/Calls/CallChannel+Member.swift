@@ -3,7 +3,7 @@ extension CallChannel {
     ///
     /// - Throws: An error if the call did not run or its outcome is unknown.
     nonisolated(nonsending) func ask(
-        _ member: View.Member, _ number: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ member: ClusterView.Member, _ number: UInt32, _ consistency: Consistency, within timeout: Int64,
         _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> EncodedAnswer {
         try Task.checkCancellation()
@@ -27,7 +27,7 @@ extension CallChannel {
     /// Waits until the group is active here, and returns the view's number and the replicas.
     private nonisolated(nonsending) func present(
         _ deadline: Int64
-    ) async throws -> (view: UInt64, replicas: [View.Member]) {
+    ) async throws -> (view: UInt64, replicas: [ClusterView.Member]) {
         if let present = try queue.present() { return present }
         let reply = PendingReply(onCancel: .ends)
         queue.ask(OutgoingQuery(content: .nothing, way: .local, deadline: deadline, reply: reply))
@@ -37,7 +37,7 @@ extension CallChannel {
     }
 
     /// The next replica in rank order, wrapping around; nil if there is no other replica.
-    var next: View.Member? {
+    var next: ClusterView.Member? {
         let members = members
         let me = registry.view.me
         guard members.count > 1, let place = members.firstIndex(where: { $0.incarnation == me.incarnation }) else {

@@ -56,7 +56,7 @@ package final class CallChannel: Sendable {
     }
 
     /// The replicas of the present view, in rank order; before the group is active, all members of the view.
-    var members: [View.Member] {
+    var members: [ClusterView.Member] {
         let replicas = queue.replicas
         return replicas.isEmpty ? registry.view.members : replicas
     }

@@ -35,7 +35,7 @@ enum CallRelay {
 
     /// Returns a member that has the state of a group and sends in it. Consecutive turns give all such members.
     nonisolated(nonsending) static func sender(in group: GroupID, turn: Int, from registry: GroupRegistry) async throws
-        -> View.Member
+        -> ClusterView.Member
     {
         let (senders, isDeleted, rank) = try await registry.on(registry.pollers.first) { loop in
             let state = loop.catalogue.state
@@ -54,7 +54,8 @@ enum CallRelay {
 
     /// Makes one attempt through a member, and returns the encoded answer of its replica.
     nonisolated(nonsending) static func send(
-        _ message: CallArguments, to target: GroupID, of type: String?, through sender: View.Member, by deadline: Int64,
+        _ message: CallArguments, to target: GroupID, of type: String?, through sender: ClusterView.Member,
+        by deadline: Int64,
         from registry: GroupRegistry
     ) async throws -> [UInt8] {
         // The runtime's own messages name no type. They carry state that the group has accepted, and must arrive.

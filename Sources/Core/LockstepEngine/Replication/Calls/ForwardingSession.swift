@@ -29,7 +29,7 @@ package final class ForwardingSession: Sendable {
         var session: SessionKey?
         var nextSequence: UInt64 = 0
         /// The member that is called, until an attempt fails.
-        var member: View.Member?
+        var member: ClusterView.Member?
         var turn = 0
     }
 
@@ -257,7 +257,8 @@ package final class ForwardingSession: Sendable {
 
     /// Makes attempts through one member after the other.
     private func retrying<Value>(
-        by deadline: Int64, except final: LockstepError.Code? = nil, _ attempt: (View.Member) async throws -> Value
+        by deadline: Int64, except final: LockstepError.Code? = nil,
+        _ attempt: (ClusterView.Member) async throws -> Value
     ) async throws -> Value {
         var failures = 0
         while true {
@@ -303,7 +304,8 @@ package final class ForwardingSession: Sendable {
         }
     }
 
-    private func call(_ payload: [UInt8], for query: OutgoingQuery, to member: View.Member) -> MemberCalls.OutgoingCall
+    private func call(_ payload: [UInt8], for query: OutgoingQuery, to member: ClusterView.Member)
+        -> MemberCalls.OutgoingCall
     {
         var call = CallArguments()
         payload.withUnsafeBytes { bytes in

@@ -12,9 +12,9 @@ package final class GroupRegistry: Sendable {
     package let checkedActors = Mutex<Set<ObjectIdentifier>>([])
     /// The calls of this node to single members.
     package let calls: MemberCalls
-    private let currentView: @Sendable () -> View
+    private let currentView: @Sendable () -> ClusterView
     /// The view that this node is in.
-    package var view: View { currentView() }
+    package var view: ClusterView { currentView() }
     /// Returns true once the node has left, and will not rejoin.
     let hasLeft: @Sendable () -> Bool
     /// Returns true if the node would join again after an exclusion.
@@ -52,7 +52,7 @@ package final class GroupRegistry: Sendable {
 
     package init(
         pollers: Pollers, region: SharedMemoryRegion, catalogueQueue: SendQueue, calls: MemberCalls,
-        view: @escaping @Sendable () -> View, hasLeft: @escaping @Sendable () -> Bool = { false },
+        view: @escaping @Sendable () -> ClusterView, hasLeft: @escaping @Sendable () -> Bool = { false },
         mayRejoin: @escaping @Sendable () -> Bool = { false },
         configuration: NodeConfiguration, logger: Logger
     ) {

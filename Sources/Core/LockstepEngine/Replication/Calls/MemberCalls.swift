@@ -72,7 +72,7 @@ package final class MemberCalls: Sendable {
             case relayed(RelayedCall)
         }
 
-        let member: View.Member
+        let member: ClusterView.Member
         fileprivate let content: Content
         let group: GroupID
         let question: UInt64
@@ -80,7 +80,7 @@ package final class MemberCalls: Sendable {
         let deadline: Int64
 
         /// Makes a call that runs on the member's replica alone.
-        init(member: View.Member, bytes: MemberCallBytes, isQuery: Bool, deadline: Int64) {
+        init(member: ClusterView.Member, bytes: MemberCallBytes, isQuery: Bool, deadline: Int64) {
             self.member = member
             content = .call(bytes)
             group = bytes.group
@@ -90,7 +90,7 @@ package final class MemberCalls: Sendable {
         }
 
         /// Makes a call that hands a call between groups to another member.
-        init(_ call: RelayedCall, to member: View.Member, deadline: Int64) {
+        init(_ call: RelayedCall, to member: ClusterView.Member, deadline: Int64) {
             self.member = member
             content = .relayed(call)
             group = call.target
@@ -354,7 +354,7 @@ package final class MemberCalls: Sendable {
         }
     }
 
-    static func notMember(_ member: View.Member, _ group: GroupID) -> LockstepError {
+    static func notMember(_ member: ClusterView.Member, _ group: GroupID) -> LockstepError {
         LockstepError(
             .notReplica,
             "\"\(member.name)\" has no replica of \"\(group)\" in this view, so nothing was sent. Call another member."

@@ -24,7 +24,7 @@ package struct AuditPoll: Codable, Sendable {
     /// Returns the difference that the ballots prove; nil if they prove none, or if further ballots may still form a majority.
     ///
     /// - Parameter builds: The build of each replica that has the state, by incarnation.
-    func finding(among builds: [UInt64: UInt64], in view: View) -> Finding? {
+    func finding(among builds: [UInt64: UInt64], in view: ClusterView) -> Finding? {
         let majority = builds.count / 2 + 1
         for node in view.members.map(\.incarnation) {
             guard let ballot = ballots[node] else { continue }

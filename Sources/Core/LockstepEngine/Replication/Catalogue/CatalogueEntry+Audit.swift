@@ -26,7 +26,7 @@ extension CatalogueEntry {
     /// Applies an event of the audit.
     ///
     /// - Returns: The reason why an operator's choice is refused; otherwise nil.
-    mutating func note(_ update: AuditRecord.Update, of node: UInt64, in view: View) -> String? {
+    mutating func note(_ update: AuditRecord.Update, of node: UInt64, in view: ClusterView) -> String? {
         let builds = wholeBuilds
         switch update {
         case .suspect(let name, let properties, let wasEqual):
@@ -48,7 +48,7 @@ extension CatalogueEntry {
         return nil
     }
 
-    private mutating func keepReplica(of name: String, in view: View) -> String? {
+    private mutating func keepReplica(of name: String, in view: ClusterView) -> String? {
         guard stage == .active, let properties = audit.disputed, audit.finding == nil else {
             return "the group does not wait for a choice among its replicas. `lockstep status` shows its state"
         }
@@ -61,7 +61,7 @@ extension CatalogueEntry {
     }
 
     /// Lets the last finding take effect, at the beginning of a view. The members in `audit.stopped` must then become spares.
-    mutating func applyFinding(in view: View) {
+    mutating func applyFinding(in view: ClusterView) {
         audit.stopped = needsStoppedReplicas ? [:] : audit.stopped.filter { hosts[$0.key] != nil }
         audit.repeatPoll()
         guard let finding = audit.finding.take() else { return }

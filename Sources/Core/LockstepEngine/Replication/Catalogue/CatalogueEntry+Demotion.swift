@@ -4,7 +4,7 @@ extension CatalogueEntry {
     ///
     /// - Parameter isStuck: True if the member does not move at all. The group does not serve with it either, so members count
     ///   that have yet to catch up.
-    func canSpare(_ member: View.Member, isStuck: Bool, in view: View) -> Bool {
+    func canSpare(_ member: ClusterView.Member, isStuck: Bool, in view: ClusterView) -> Bool {
         guard hosts[member.incarnation] != nil, stage != .lost else { return true }
         guard stage == .active else { return stage == .waiting && (durable == nil || isStuck) }
         let others = view.members.filter { other in
@@ -24,7 +24,7 @@ extension CatalogueEntry {
     }
 
     /// Returns true if the group's calls wait, and another member could end that.
-    func lacksMembers(in view: View) -> Bool {
+    func lacksMembers(in view: ClusterView) -> Bool {
         guard !hosts.isEmpty, stage != .lost else { return false }
         if suspension != nil, !poll.isOpen { return true }
         let awaited = durable?.awaited ?? []

@@ -64,7 +64,7 @@ extension CatalogueEntry {
     }
 
     /// Returns the group as a plan of moves needs it; nil if none of its replicas may move now.
-    func candidate(named name: String, in view: View) -> Rebalancing.Group? {
+    func candidate(named name: String, in view: ClusterView) -> Rebalancing.Group? {
         let isEstablished = durable == nil || durable?.stage == .established
         guard isMovable, move == nil, let count = plan.replicaCount, isSettled(in: view), suspension == nil,
             isEstablished, case let replicas = view.members.filter(isReplica),

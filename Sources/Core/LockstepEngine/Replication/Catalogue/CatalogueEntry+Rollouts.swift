@@ -1,12 +1,12 @@
 // While releases differ, some members do not host a group. `complete` names the members that host all that they will.
 extension CatalogueEntry {
     /// Returns true if a member of the view runs a release without the group.
-    func isInRollout(in view: View, complete: Set<UInt64>) -> Bool {
+    func isInRollout(in view: ClusterView, complete: Set<UInt64>) -> Bool {
         missing(in: view).contains { complete.contains($0.incarnation) }
     }
 
     /// Returns true if the group ends with a member, because all members that stay run a release without it.
-    func ends(with member: View.Member, in view: View, complete: Set<UInt64>) -> Bool {
+    func ends(with member: ClusterView.Member, in view: ClusterView, complete: Set<UInt64>) -> Bool {
         isInRollout(in: view, complete: complete)
             && view.members.allSatisfy { other in
                 other.incarnation == member.incarnation || !other.role.hosts
@@ -15,7 +15,7 @@ extension CatalogueEntry {
     }
 
     /// Returns true if a member has a replica or is about to get one, and the group does not count on that replica yet.
-    func isAdmitting(_ node: UInt64, in view: View) -> Bool {
+    func isAdmitting(_ node: UInt64, in view: ClusterView) -> Bool {
         guard stage == .active, let status = hosts[node]?.status else { return false }
         if status == .spare { return newReplicas.contains(node) }
         return status == .restoring || durable?.isHolder(node) == false && wantsView(in: view)

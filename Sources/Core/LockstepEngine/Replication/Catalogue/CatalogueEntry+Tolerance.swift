@@ -1,7 +1,7 @@
 extension CatalogueEntry {
     /// Returns how many of the members that are heard may fail before the group stops or loses its state. The number is
     /// negative if too many have failed already, and nil if the group has not begun or is lost.
-    func toleratedFailures(among heard: [View.Member], in view: View) -> Int? {
+    func toleratedFailures(among heard: [ClusterView.Member], in view: ClusterView) -> Int? {
         let voters = durableVoters
         guard stage == .active else { return stage == .searching || !voters.isEmpty ? 0 : nil }
         let present = heard.filter { hosts[$0.incarnation]?.hasRefused == false }

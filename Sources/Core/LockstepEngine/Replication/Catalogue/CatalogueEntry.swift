@@ -92,7 +92,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// Records that a member hosts the group, and returns its place. The place of its first registration stays: the
     /// others may have read it.
     mutating func add(
-        _ registration: Registration, of member: View.Member, isLeaving: Bool, in view: View, _ loads: ReplicaLoads
+        _ registration: Registration, of member: ClusterView.Member, isLeaving: Bool, in view: ClusterView,
+        _ loads: ReplicaLoads
     )
         -> ShardPlace
     {
@@ -148,7 +149,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Enters a view: forgets the members that are not in it, and recomputes the placement.
-    mutating func enter(_ view: View, _ members: Set<UInt64>, _ loads: ReplicaLoads) {
+    mutating func enter(_ view: ClusterView, _ members: Set<UInt64>, _ loads: ReplicaLoads) {
         if stage == .active { former = replicas }
         let leftOut = (view.change.map { $0.left + $0.silent + $0.slow } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
@@ -174,7 +175,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Records the result of a member's placement function.
-    mutating func note(_ answer: PlacementPoll.Answer, of node: UInt64, to question: UInt64, in view: View) {
+    mutating func note(_ answer: PlacementPoll.Answer, of node: UInt64, to question: UInt64, in view: ClusterView) {
         poll.note(answer, of: node, to: question)
         let members = view.members.filter { hosts[$0.incarnation] != nil }
         guard stage == .waiting || stage == .active, let outcome = poll.outcome(of: plan, among: members) else {
@@ -222,7 +223,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Begins a durable group within a view, if it has all offers. A view for each new group would cost an entry in all other logs.
-    mutating func beginIfOffered(in view: View, at time: Timestamp?, _ loads: ReplicaLoads) {
+    mutating func beginIfOffered(in view: ClusterView, at time: Timestamp?, _ loads: ReplicaLoads) {
         guard mayRecover(in: view) else { return }
         enterDurable(view, loads)
         recoveryTime = time
@@ -231,13 +232,13 @@ struct CatalogueEntry: Codable, Sendable {
     /// Proposes the holders within a view, if the replicas of a suspended durable group have caught up.
     ///
     /// The group has ordered no update and proposed no set in this view. An accepted loss is the exception, and takes a view.
-    mutating func proposeHoldersIfCaughtUp(in view: View) {
+    mutating func proposeHoldersIfCaughtUp(in view: ClusterView) {
         guard stage == .active, durable?.stage == .catchingUp, durable?.needsNewHistory == false else { return }
         guard !isOutbid, audit.finding == nil else { return }
         proposeHolders(in: view)
     }
 
-    private mutating func enterDurable(_ view: View, _ loads: ReplicaLoads) {
+    private mutating func enterDurable(_ view: ClusterView, _ loads: ReplicaLoads) {
         recoveryTime = nil
         durable?.keep(only: view)
         if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
@@ -261,7 +262,7 @@ struct CatalogueEntry: Codable, Sendable {
         proposeHolders(in: view)
     }
 
-    private mutating func proposeHolders(in view: View) {
+    private mutating func proposeHolders(in view: ClusterView) {
         let next = nextHolders(in: view)
         let replicas = ableReplicas(in: view)
         let isRestoring = isRestoring
@@ -271,17 +272,17 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if a host has promised a later term than that of the durable group.
     private var isOutbid: Bool { durable.map { $0.latestTerm > $0.vote.term } ?? false }
 
-    private func mayRecover(in view: View) -> Bool {
+    private func mayRecover(in view: ClusterView) -> Bool {
         guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
         return missing(in: view).allSatisfy(durable.isExcused) && hosts.keys.allSatisfy(durable.hasOffered)
             && durable.awaitedLogs.isEmpty
     }
 
     /// Returns the holder set that a durable group should have; nil if too few replicas have the state.
-    private func nextHolders(in view: View) -> HolderSet? { holders(among: wholeReplicas(in: view), in: view) }
+    private func nextHolders(in view: ClusterView) -> HolderSet? { holders(among: wholeReplicas(in: view), in: view) }
 
     /// Returns the holder set of some replicas, without readers and members that leave as far as the group can spare them.
-    private func holders(among replicas: [View.Member], in view: View) -> HolderSet? {
+    private func holders(among replicas: [ClusterView.Member], in view: ClusterView) -> HolderSet? {
         let voting = replicas.filter(\.role.votes)
         // Where every member has a replica, a reader does not stand in for a voter that has failed.
         let needsReaders = if case .everyone(let least) = plan { voting.count < least } else { true }
@@ -289,18 +290,18 @@ struct CatalogueEntry: Codable, Sendable {
             ?? (needsReaders ? holderSet(of: replicas, in: view) : nil)
     }
 
-    private func holderSet(of members: [View.Member], in view: View) -> HolderSet? {
+    private func holderSet(of members: [ClusterView.Member], in view: ClusterView) -> HolderSet? {
         guard members.count >= plan.least else { return nil }
         let passedOver = Array(hosts.filter(\.value.isPassedOver).keys)
         return durable?.holderSet(of: members, among: ableReplicas(in: view), without: passedOver, for: plan, in: view)
     }
 
-    private func wholeReplicas(in view: View) -> [View.Member] {
+    private func wholeReplicas(in view: ClusterView) -> [ClusterView.Member] {
         view.members.filter { hosts[$0.incarnation]?.status == .whole }
     }
 
     /// Returns the replicas that have the state or may get it.
-    private func ableReplicas(in view: View) -> [View.Member] {
+    private func ableReplicas(in view: ClusterView) -> [ClusterView.Member] {
         view.members.filter { isReplica($0) && hosts[$0.incarnation]?.hasRefused == false }
     }
 
@@ -308,14 +309,14 @@ struct CatalogueEntry: Codable, Sendable {
 
     // MARK: - Placement
 
-    private mutating func activateIfComplete(in view: View, _ loads: ReplicaLoads) {
+    private mutating func activateIfComplete(in view: ClusterView, _ loads: ReplicaLoads) {
         guard stage == .waiting, durable == nil, !hosts.isEmpty, missing(in: view).isEmpty else { return }
         guard !plan.isCustom else { return poll.ask() }
         activate(assigned(in: view, loads), in: view)
         suspend(unlessEnoughIn: view)
     }
 
-    private mutating func activate(_ replicas: Set<UInt64>, in view: View) {
+    private mutating func activate(_ replicas: Set<UInt64>, in view: ClusterView) {
         stage = .active
         suspension = nil
         move = nil
@@ -327,12 +328,12 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the identity of a history that begins in a view. Incarnations are random, so no clock is needed.
-    private func makeHistory(in view: View) -> HistoryID {
+    private func makeHistory(in view: ClusterView) -> HistoryID {
         HistoryID(value: StableHash.mix(StableHash.mix(view.members[0].incarnation, view.number), UInt64(shardID)))
     }
 
     /// Chooses the first replica with the state as the canary, if all replicas want one.
-    private mutating func chooseCanary(in view: View) {
+    private mutating func chooseCanary(in view: ClusterView) {
         let members = view.members.filter { isReplica($0) }
         let isPossible =
             keepsState && members.count > 1 && members.allSatisfy { hosts[$0.incarnation]?.usesCanary == true }
@@ -340,7 +341,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the canary of the present replicas, nil if they have none.
-    func canary(among replicas: [View.Member]) -> Canary? {
+    func canary(among replicas: [ClusterView.Member]) -> Canary? {
         guard let place = replicas.firstIndex(where: { $0.incarnation == canary }) else { return nil }
         let sharesMemory = replicas.allSatisfy { $0.traits.host.isShared(with: replicas[place].traits.host) }
         return Canary(place: place, announces: !sharesMemory || hosts[replicas[place].incarnation]?.runsInline != true)
@@ -348,7 +349,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func raiseLevel() { level = max(level, hosts.values.map(\.schema.level).min() ?? level) }
 
-    private mutating func placeReplicas(in view: View, _ loads: ReplicaLoads) {
+    private mutating func placeReplicas(in view: ClusterView, _ loads: ReplicaLoads) {
         let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view, loads)
         let next = advanceMove(from: planned.union(parting)).subtracting(audit.stopped.keys)
         let replicas = canBegin(with: next) ? next : self.replicas
@@ -367,7 +368,7 @@ struct CatalogueEntry: Codable, Sendable {
         suspension = "its placement \(plan) for view \(view.number) is not known yet"
     }
 
-    private mutating func suspend(unlessEnoughIn view: View) {
+    private mutating func suspend(unlessEnoughIn view: ClusterView) {
         let count = replicas.count
         suspension =
             count >= plan.least
@@ -375,18 +376,19 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the members that the plan chooses, excluding members that are about to leave.
-    private func assigned(in view: View, _ loads: ReplicaLoads = ReplicaLoads()) -> Set<UInt64> {
+    private func assigned(in view: ClusterView, _ loads: ReplicaLoads = ReplicaLoads()) -> Set<UInt64> {
         let request = request(in: view, without: Set(audit.stopped.keys))
         return Set(plan.assign(request, isMovable ? loads : ReplicaLoads()).map(\.incarnation))
     }
 
-    private func request(for group: GroupID = "", in view: View, without stopped: Set<UInt64> = []) -> PlacementContext
+    private func request(for group: GroupID = "", in view: ClusterView, without stopped: Set<UInt64> = [])
+        -> ReplicaPlacement.Context
     {
         let members = view.members.filter { member in
             guard let host = hosts[member.incarnation] else { return false }
             return !host.isLeaving && !stopped.contains(member.incarnation) && canReadState(host)
         }
-        return PlacementContext(
+        return ReplicaPlacement.Context(
             group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
     }
 
@@ -406,10 +408,10 @@ struct CatalogueEntry: Codable, Sendable {
     /// member has it: a next view always has a voting member.
     ///
     /// - Parameter isRestored: True if this node has the state, whether the others know it yet or not.
-    func holders(in view: View, isRestored: Bool) -> StateHolders? {
+    func holders(in view: ClusterView, isRestored: Bool) -> StateHolders? {
         // The holder of a durable group may come back as another incarnation, which needs a view.
         guard keepsState, durable == nil, stage == .active || stage == .searching else { return nil }
-        func members(_ status: ReplicaStage) -> [View.Member] {
+        func members(_ status: ReplicaStage) -> [ClusterView.Member] {
             view.members.filter { hosts[$0.incarnation]?.status == status }
         }
         let known = members(.whole) + (isRestored ? [view.me] : [])
@@ -422,7 +424,7 @@ struct CatalogueEntry: Codable, Sendable {
     var isBeingCreated: Bool { durable?.isBeingCreated ?? (stage == .waiting) }
 
     /// The members without which the group does not begin.
-    func missing(in view: View) -> [View.Member] {
+    func missing(in view: ClusterView) -> [ClusterView.Member] {
         view.members.filter { $0.role.hosts && hosts[$0.incarnation] == nil }
     }
 
@@ -436,7 +438,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Returns the members that can give the state to a replica of `level`. Members of a newer release, whose state it
     /// cannot read, are left out if there is a choice.
-    func sources(among members: [View.Member], for level: Int) -> [View.Member] {
+    func sources(among members: [ClusterView.Member], for level: Int) -> [ClusterView.Member] {
         let whole = members.filter { hosts[$0.incarnation]?.status == .whole }
         let readable = whole.filter { hosts[$0.incarnation].map { $0.schema.level <= level } ?? false }
         return readable.isEmpty ? whole : readable
@@ -452,7 +454,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// True if a view has to begin for the group to have other replicas.
-    func wantsView(in view: View) -> Bool {
+    func wantsView(in view: ClusterView) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return mayRecover(in: view) }
         return needsViewForRepair(in: view) || wantsOtherHolders(in: view) || poll.planned != nil
@@ -460,12 +462,12 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// True if an active group needs a view for another reason than its placement or its holders.
-    private func needsViewForRepair(in view: View) -> Bool {
+    private func needsViewForRepair(in view: ClusterView) -> Bool {
         if isOutbid || rings?.wantsView == true || refused?.view == view.number { return true }
         return audit.finding != nil || needsStoppedReplicas
     }
 
-    private func wantsOtherHolders(in view: View) -> Bool {
+    private func wantsOtherHolders(in view: ClusterView) -> Bool {
         !isPromoting && durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true
     }
 
@@ -481,7 +483,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the group's wish for a view. The wish can wait only if the group serves, and the view would just add members to it.
-    func viewWish(in view: View) -> ViewWish {
+    func viewWish(in view: ClusterView) -> ViewWish {
         guard wantsView(in: view) else { return ViewWish() }
         let serves = stage == .active && suspension == nil && durable?.hasQuorumOfHolders != false
         let losesMember = !parting.isEmpty || poll.planned?.isSuperset(of: replicas) == false
@@ -495,11 +497,11 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// True if the replicas stay where they are.
-    func isSettled(in view: View) -> Bool {
+    func isSettled(in view: ClusterView) -> Bool {
         stage == .active && !wantsView(in: view) && !poll.isOpen && disputed == nil
     }
 
-    func isReplica(_ member: View.Member) -> Bool {
+    func isReplica(_ member: ClusterView.Member) -> Bool {
         hosts[member.incarnation].map { $0.status != .spare } ?? false
     }
 
@@ -507,7 +509,9 @@ struct CatalogueEntry: Codable, Sendable {
     func isLeaving(_ node: UInt64) -> Bool { hosts[node]?.isLeaving == true }
 
     /// Returns the input for a member's placement function, with the question's number; nil if no answer is due.
-    func question(for node: UInt64, of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
+    func question(for node: UInt64, of group: GroupID, in view: ClusterView) -> (
+        number: UInt64, request: ReplicaPlacement.Context
+    )? {
         guard plan.isCustom, stage == .waiting || stage == .active, hosts[node] != nil,
             let number = poll.question(for: node)
         else {
@@ -517,7 +521,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the harm that a member's departure would do, with the remedy, as readable text; nil if it does none.
-    func harm(without member: View.Member, in view: View, handsOver: Bool) -> String? {
+    func harm(without member: ClusterView.Member, in view: ClusterView, handsOver: Bool) -> String? {
         guard stage == .active, isReplica(member) else { return nil }
         var rest = self
         rest.hosts = hosts.filter { $0.key != member.incarnation && !$0.value.isLeaving && !$0.value.hasRefused }
@@ -530,7 +534,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the harm if the hosts of a durable group would be no majority of its voters once a member is retired.
-    private mutating func harmToVoters(without member: View.Member, in view: View) -> String? {
+    private mutating func harmToVoters(without member: ClusterView.Member, in view: ClusterView) -> String? {
         durable?.retire(member.name)
         let placed = assigned(in: view)
         let heirs = view.members.filter { placed.contains($0.incarnation) }
@@ -541,7 +545,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if a member may leave: others have its replica's state, or none is left that could take it. A member that
     /// does not host the group yet may be about to. If the state has to be given to others, the member must be known to
     /// be leaving: of two that leave at once, each would rely on the other.
-    func mayLeave(_ node: UInt64, in view: View) -> Bool {
+    func mayLeave(_ node: UInt64, in view: ClusterView) -> Bool {
         if stage == .active, durable?.needsVote(of: node, in: view) == true {
             // Without its vote, the members that stay may be no majority of the former voters. If they are too few for a
             // holder set, the member goes at once, and the group is suspended.

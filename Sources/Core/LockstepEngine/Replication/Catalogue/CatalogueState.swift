@@ -34,7 +34,9 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Records that a member hosts a group. The group begins when all members of the view host it; if it is active
     /// already, the member may get a replica from the next view on.
-    mutating func host(_ registration: Registration, on node: View.Member, in view: View) -> Registration.Outcome {
+    mutating func host(_ registration: Registration, on node: ClusterView.Member, in view: ClusterView)
+        -> Registration.Outcome
+    {
         guard !deletions.delays(registration) else { return .deleted }
         let isNew = groups[registration.group] == nil
         let isPlaced = !registration.plan.isEveryone
@@ -79,13 +81,13 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that a member has the state of a group.
-    mutating func noteRestored(_ group: String, on node: View.Member, in view: View) {
+    mutating func noteRestored(_ group: String, on node: ClusterView.Member, in view: ClusterView) {
         groups[group]?.noteRestored(node.incarnation)
         groups[group]?.proposeHoldersIfCaughtUp(in: view)
     }
 
     /// Records that a member that might have had a group's whole state does not have it.
-    mutating func noteUnrestored(_ group: String, on node: View.Member) {
+    mutating func noteUnrestored(_ group: String, on node: ClusterView.Member) {
         groups[group]?.noteUnrestored(node.incarnation)
     }
 
@@ -93,7 +95,9 @@ package struct CatalogueState: Codable, Sendable {
     mutating func note(_ update: RefusedUpdate, in group: String) { groups[group]?.note(update) }
 
     /// Notes a step of a durable group.
-    mutating func note(_ update: DurableEntry.Update, in group: String, on node: View.Member, in view: View) {
+    mutating func note(
+        _ update: DurableEntry.Update, in group: String, on node: ClusterView.Member, in view: ClusterView
+    ) {
         groups[group]?.durable?.note(update, of: node.incarnation)
         guard case .offer(let offer, _) = update, var entry = groups[group], entry.stage == .waiting else { return }
         entry.beginIfOffered(in: view, at: offer.time, loads)
@@ -102,7 +106,9 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Notes a step in the decision about replicas that differ. Returns the reason if an operator's choice is refused.
-    mutating func noteAudit(_ update: AuditRecord.Update, in group: String, on node: View.Member, in view: View)
+    mutating func noteAudit(
+        _ update: AuditRecord.Update, in group: String, on node: ClusterView.Member, in view: ClusterView
+    )
         -> String?
     {
         guard groups[group] != nil else { return "no member hosts that group. `lockstep status` lists the groups" }
@@ -110,7 +116,9 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that a member cannot take the state of a group.
-    mutating func noteRefused(_ group: String, on node: View.Member) { groups[group]?.noteRefused(node.incarnation) }
+    mutating func noteRefused(_ group: String, on node: ClusterView.Member) {
+        groups[group]?.noteRefused(node.incarnation)
+    }
 
     /// Records that a former member has ended.
     mutating func noteEnd(of node: UInt64) { for group in groups.keys { groups[group]?.noteEnd(of: node) } }
@@ -119,7 +127,7 @@ package struct CatalogueState: Codable, Sendable {
     var waitsForEnds: Set<UInt64> { groups.values.reduce([]) { $0.union($1.rings?.waitsFor ?? []) } }
 
     /// Records that a member is about to leave the cluster.
-    mutating func noteLeaving(_ node: View.Member) {
+    mutating func noteLeaving(_ node: ClusterView.Member) {
         leaving.insert(node.incarnation)
         for group in groups.keys { groups[group]?.noteLeaving(node.incarnation) }
     }
@@ -135,13 +143,14 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Records the result of a member's placement function for a group.
     mutating func note(
-        _ answer: PlacementPoll.Answer, for group: String, to question: UInt64, on node: View.Member, in view: View
+        _ answer: PlacementPoll.Answer, for group: String, to question: UInt64, on node: ClusterView.Member,
+        in view: ClusterView
     ) {
         groups[group]?.note(answer, of: node.incarnation, to: question, in: view)
     }
 
     /// Enters a view: forgets the members that are not in it, and recomputes every group's placement.
-    mutating func enter(_ view: View) {
+    mutating func enter(_ view: ClusterView) {
         let members = Set(view.members.map(\.incarnation))
         loads = groups.values.reduce(into: ReplicaLoads()) { if $1.plan.replicaCount != nil { $0.add($1.replicas) } }
         // In one order on all members, because each choice changes the loads for the next.
@@ -161,16 +170,16 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that a member will host no further group of its release.
-    mutating func noteComplete(_ node: View.Member) {
+    mutating func noteComplete(_ node: ClusterView.Member) {
         complete.insert(node.incarnation)
         for group in groups.keys { groups[group]?.durable?.excuse(complete) }
     }
 
     /// Records that a member has waited long enough for the end of a view.
-    mutating func noteOverdue(_ view: View) { endingView = view.number }
+    mutating func noteOverdue(_ view: ClusterView) { endingView = view.number }
 
     /// Records a step in the deletion of groups. A deleted group runs until the view ends.
-    mutating func note(_ update: Deletions.Update, on node: View.Member, in view: View) {
+    mutating func note(_ update: Deletions.Update, on node: ClusterView.Member, in view: ClusterView) {
         switch update {
         case .request(let group):
             deletions.noteRequest(DeletedHistory(group: group, origin: node.incarnation &+ deletions.round))
@@ -207,7 +216,7 @@ package struct CatalogueState: Codable, Sendable {
     // MARK: - Rebalancing
 
     /// Begins the moves that balance the replicas, and asks for a view if any move waits for one.
-    mutating func balance(in view: View) {
+    mutating func balance(in view: ClusterView) {
         for move in plannedMoves(in: view) {
             movesEver += 1
             groups[move.group]?.move = ReplicaMove(
@@ -218,12 +227,12 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns true if ``balance(in:)`` would change anything, and its view would interrupt no move.
-    package func needsBalance(in view: View) -> Bool {
+    package func needsBalance(in view: ClusterView) -> Bool {
         placedCount > 0 && endingView != view.number && !groups.values.contains(where: \.isMovingState)
             && (groups.values.contains(where: \.moveAwaitsView) || !plannedMoves(in: view).isEmpty)
     }
 
-    private func plannedMoves(in view: View) -> [Rebalancing.Move] {
+    private func plannedMoves(in view: ClusterView) -> [Rebalancing.Move] {
         var planned = loads
         var incoming = ReplicaLoads()
         for entry in groups.values {
@@ -243,7 +252,7 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns the way that this node's calls of a group take.
-    func way(to group: GroupID, in view: View) -> CallWay {
+    func way(to group: GroupID, in view: ClusterView) -> CallWay {
         groups[group.name]?.way(of: view.me.incarnation) ?? .ownReplica
     }
 
@@ -255,7 +264,7 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns true if the cluster and all its groups go on without a member that lags: the guard.
     ///
     /// - Parameter expected: The number of configured nodes.
-    func mayDemote(_ member: View.Member, isStuck: Bool, in view: View, expected: Int) -> Bool {
+    func mayDemote(_ member: ClusterView.Member, isStuck: Bool, in view: ClusterView, expected: Int) -> Bool {
         let isSlownessEnough = hasDurableGroups && member.role.hosts && !needsMembers(in: view, expected: expected)
         guard isStuck || isSlownessEnough else { return false }
         let rest = view.members.count { $0 != member && !leaving.contains($0.incarnation) }
@@ -268,7 +277,7 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns the members that have a replica of a group of which this node has none.
-    func membersWithOtherGroups(in view: View) -> PeerSet {
+    func membersWithOtherGroups(in view: ClusterView) -> PeerSet {
         var members = PeerSet()
         for entry in groups.values where !entry.isReplica(view.me) {
             for member in view.members where entry.isReplica(member) { members.insert(member.peer) }
@@ -277,7 +286,7 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns true if any node is admitted at once, however slow it is: the pardon.
-    package func needsMembers(in view: View, expected: Int) -> Bool {
+    package func needsMembers(in view: ClusterView, expected: Int) -> Bool {
         let staying = view.members.filter { !leaving.contains($0.incarnation) }
         // With a witness, a single copy may be a majority.
         if 2 * staying.count <= expected || staying.count(where: \.role.hosts) < 2 { return true }
@@ -289,7 +298,7 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns the reasons for another view, as when some group is to have other replicas or to drop an update.
     ///
     /// - Parameter names: The only groups to ask; nil for all groups.
-    func viewWish(in view: View, of names: Set<GroupID>? = nil) -> ViewWish {
+    func viewWish(in view: ClusterView, of names: Set<GroupID>? = nil) -> ViewWish {
         var wish = ViewWish(isUrgent: runsDeletedGroup || endingView == view.number)
         for name in names?.map(\.name) ?? groups.keys where !wish.isUrgent {
             if let entry = groups[name] { wish.add(entry.viewWish(in: view)) }
@@ -318,7 +327,7 @@ package struct CatalogueState: Codable, Sendable {
     package func contains(_ group: GroupID) -> Bool { groups[group.name] != nil }
 
     /// Returns the groups that other members host and this node does not, with those of `stored` that it does not host.
-    package func unhosted(in view: View, stored: some Sequence<String>) -> [String] {
+    package func unhosted(in view: ClusterView, stored: some Sequence<String>) -> [String] {
         let me = view.me.incarnation
         let others = groups.compactMap { !$1.hosts.isEmpty && $1.hosts[me] == nil ? $0 : nil }
         return Set(others).union(stored.filter { groups[$0]?.hosts[me] == nil }).sorted()
@@ -330,12 +339,12 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns true if a member of the view runs a release without a group.
-    package func isInRollout(_ group: GroupID, in view: View) -> Bool {
+    package func isInRollout(_ group: GroupID, in view: ClusterView) -> Bool {
         !complete.isEmpty && groups[group.name]?.isInRollout(in: view, complete: complete) == true
     }
 
     /// Returns true if a group does not count on this node's replica yet.
-    package func isAdmitting(_ group: GroupID, in view: View) -> Bool {
+    package func isAdmitting(_ group: GroupID, in view: ClusterView) -> Bool {
         groups[group.name]?.isAdmitting(view.me.incarnation, in: view) == true
     }
 
@@ -343,12 +352,12 @@ package struct CatalogueState: Codable, Sendable {
     package func isLost(_ group: GroupID) -> Bool { groups[group.name]?.stage == .lost }
 
     /// True if this node has to say whether it was given all of the state of a group.
-    func asksForState(of group: GroupID, in view: View) -> Bool {
+    func asksForState(of group: GroupID, in view: ClusterView) -> Bool {
         groups[group.name]?.asks(view.me.incarnation) == true
     }
 
     /// Returns the update of a group that its sender has to drop at the end of a view.
-    func refusedUpdate(of group: GroupID, in view: View) -> RefusedUpdate? {
+    func refusedUpdate(of group: GroupID, in view: ClusterView) -> RefusedUpdate? {
         groups[group.name]?.refused.flatMap { $0.view == view.number ? $0 : nil }
     }
 
@@ -365,7 +374,7 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns the members that have the state of an active group and send in it, in rank order.
-    func senders(of group: GroupID, in view: View) -> [View.Member] {
+    func senders(of group: GroupID, in view: ClusterView) -> [ClusterView.Member] {
         guard let entry = groups[group.name], entry.stage == .active else { return [] }
         return view.members.filter { member in
             entry.hosts[member.incarnation].map { $0.status == .whole && $0.place.ringSize > 0 } ?? false
@@ -375,13 +384,13 @@ package struct CatalogueState: Codable, Sendable {
     /// The members that have the state of each group, where not every voting member has it.
     ///
     /// - Parameter restored: The groups whose state this node was given.
-    func holders(in view: View, restored: Set<GroupID>) -> [StateHolders] {
+    func holders(in view: ClusterView, restored: Set<GroupID>) -> [StateHolders] {
         groups.compactMap { name, entry in entry.holders(in: view, isRestored: restored.contains(GroupID(name))) }
             .sorted { $0.group < $1.group }
     }
 
     /// The members without which a group does not begin, by name.
-    package func missing(in group: GroupID, of view: View) -> [String] {
+    package func missing(in group: GroupID, of view: ClusterView) -> [String] {
         guard group != CatalogueShard.group, let entry = groups[group.name], entry.stage == .waiting else { return [] }
         return entry.missing(in: view).map(\.name)
     }
@@ -396,7 +405,7 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns true if a durable group waits only for a vote on new holders, and this node is a spare or was a holder before the vote.
     ///
     /// - Parameter isLive: True if this node's replica has loaded its state.
-    package func isInterruptedByVote(_ group: GroupID, in view: View, isLive: Bool) -> Bool {
+    package func isInterruptedByVote(_ group: GroupID, in view: ClusterView, isLive: Bool) -> Bool {
         guard let entry = groups[group.name], entry.disputed == nil, entry.suspension == nil else { return false }
         guard let durable = entry.durable, durable.stage == .voting, durable.vote.sets.count > 1 else { return false }
         if entry.hosts[view.me.incarnation]?.status == .spare { return true }
@@ -416,22 +425,24 @@ package struct CatalogueState: Codable, Sendable {
     package func durable(_ group: GroupID) -> DurableEntry? { groups[group.name]?.durable }
 
     /// Returns the input for this node's placement function of a group, with the question's number.
-    func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
+    func placementQuestion(of group: GroupID, in view: ClusterView) -> (
+        number: UInt64, request: ReplicaPlacement.Context
+    )? {
         groups[group.name]?.question(for: view.me.incarnation, of: group, in: view)
     }
 
     /// True if this node may leave the cluster without a loss that others could prevent.
-    func mayLeave(_ view: View) -> Bool { groupsToHandOver(in: view).isEmpty }
+    func mayLeave(_ view: ClusterView) -> Bool { groupsToHandOver(in: view).isEmpty }
 
     /// Returns the groups for which this node has to stay in the cluster.
-    package func groupsToHandOver(in view: View) -> [String] {
+    package func groupsToHandOver(in view: ClusterView) -> [String] {
         groups.filter { _, entry in
             !entry.mayLeave(view.me.incarnation, in: view) && !entry.ends(with: view.me, in: view, complete: complete)
         }.map(\.key).sorted()
     }
 
     /// Returns the harm that a member's departure would do to each group, with the remedy, as readable text.
-    package func harms(without member: View.Member, in view: View, handsOver: Bool) -> [String] {
+    package func harms(without member: ClusterView.Member, in view: ClusterView, handsOver: Bool) -> [String] {
         groups.filter { !$1.ends(with: member, in: view, complete: complete) }.compactMap { name, entry in
             entry.harm(without: member, in: view, handsOver: handsOver).map { "\"\(name)\" \($0)" }
         }.sorted()
@@ -440,7 +451,7 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns the least number of further failures that the majority of a view and each group tolerate.
     ///
     /// - Parameter silent: The incarnations of the members that this node does not hear.
-    package func tolerance(in view: View, without silent: Set<UInt64>) -> FailureTolerance {
+    package func tolerance(in view: ClusterView, without silent: Set<UInt64>) -> GroupStatus.FailureTolerance {
         let heard = view.members.filter { !silent.contains($0.incarnation) }
         let ofView = max(0, heard.count(where: \.role.votes) - (view.members.count(where: \.role.votes) / 2 + 1))
         // A group that a release has dropped serves no call, and so limits nothing.
@@ -448,16 +459,16 @@ package struct CatalogueState: Codable, Sendable {
             entry.toleratedFailures(among: heard, in: view).map { (failures: max(0, $0), name: name) }
         }
         guard let least = ofGroups.min(by: <), least.failures < ofView else {
-            return FailureTolerance(failures: ofView, limitingGroup: nil)
+            return GroupStatus.FailureTolerance(failures: ofView, limitingGroup: nil)
         }
-        return FailureTolerance(failures: least.failures, limitingGroup: GroupID(least.name))
+        return GroupStatus.FailureTolerance(failures: least.failures, limitingGroup: GroupID(least.name))
     }
 
     /// True if all members know that this node is about to leave.
-    func isLeaving(_ view: View) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
+    func isLeaving(_ view: ClusterView) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
 
     /// Returns the placement of a group; nil if no member hosts it.
-    func placement(of group: GroupID, in view: View) -> GroupStatus.Placement? {
+    func placement(of group: GroupID, in view: ClusterView) -> GroupStatus.Placement? {
         guard let entry = groups[group.name] else { return nil }
         func names(_ status: CatalogueEntry.ReplicaStage) -> [String] {
             view.members.filter { entry.hosts[$0.incarnation]?.status == status }.map(\.name)
@@ -478,7 +489,7 @@ package struct CatalogueState: Codable, Sendable {
     /// The part that this node has in a group in a view, nil if it has none.
     ///
     /// - Parameter changes: How the views have changed since the group was active; nil if it was in the view before.
-    func part(in group: GroupID, of view: View, after changes: [View.Change]? = nil) -> GroupPart? {
+    func part(in group: GroupID, of view: ClusterView, after changes: [ClusterView.Change]? = nil) -> GroupPart? {
         guard let entry = groups[group.name], entry.stage == .active else { return nil }
         // The groups that are on all members share the view's array.
         let members = view.members.allSatisfy(entry.isReplica) ? view.members : view.members.filter(entry.isReplica)
@@ -517,13 +528,13 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// True if this node hosts a group that has begun, and has no replica of it.
-    func isSpare(in group: GroupID, of view: View) -> Bool {
+    func isSpare(in group: GroupID, of view: ClusterView) -> Bool {
         hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.status == .spare
     }
 
     /// The replicas of a group, if this node hosts it and has none; nil if this node has one, or if that may
     /// change soon.
-    func replicasElsewhere(of group: GroupID, in view: View) -> [View.Member]? {
+    func replicasElsewhere(of group: GroupID, in view: ClusterView) -> [ClusterView.Member]? {
         guard let entry = groups[group.name], entry.hosts[view.me.incarnation]?.status == .spare,
             entry.isSettled(in: view)
         else { return nil }
@@ -541,14 +552,14 @@ package struct GroupPart {
     /// True if this node copies each message before it is delivered, and checks the copy.
     let copiesMessages: Bool
     /// The replicas, in the order of the layout.
-    let members: [View.Member]
+    let members: [ClusterView.Member]
     let unavailableMethods: UnavailableMethods
     /// The level that every replica supports: equal on all of them from the view's first update to its last.
     let level: Int
     /// False if this node has to be given the state.
     let isWhole: Bool
     /// The members that have the state.
-    let sources: [View.Member]
+    let sources: [ClusterView.Member]
     /// The change reported to the replicas that have the state when the view begins; nil if the group begins with this
     /// view, or if not all of them could handle it.
     let change: GroupView?

@@ -54,12 +54,12 @@ package struct Deletions: Codable, Sendable {
 
     mutating func release(_ places: [UInt64: ShardPlace], of group: String) { closing[group]?.places = places }
 
-    mutating func noteDone(_ round: UInt64, by node: UInt64, in view: View) {
+    mutating func noteDone(_ round: UInt64, by node: UInt64, in view: ClusterView) {
         reported[node] = round
         if isSettled(in: view) { closing = [:] }
     }
 
-    mutating func enter(_ view: View) {
+    mutating func enter(_ view: ClusterView) {
         reported = reported.filter { node, _ in view.members.contains { $0.incarnation == node } }
         if isSettled(in: view) { closing = [:] }
     }
@@ -79,11 +79,11 @@ package struct Deletions: Codable, Sendable {
     package func requests(for group: GroupID) -> Set<DeletedHistory> { Set(requests.filter { $0.group == group.name }) }
 
     /// Returns the members that have not reported the present round.
-    package func awaited(in view: View) -> [View.Member] {
+    package func awaited(in view: ClusterView) -> [ClusterView.Member] {
         view.members.filter { $0.role.hosts && reported[$0.incarnation, default: 0] != round }
     }
 
-    package func isSettled(in view: View) -> Bool { awaited(in: view).isEmpty }
+    package func isSettled(in view: ClusterView) -> Bool { awaited(in: view).isEmpty }
 
     /// Returns true if a registration has to wait until its member has closed or erased a deleted group.
     func delays(_ registration: Registration) -> Bool {

@@ -23,8 +23,9 @@ extension DurableEntry {
     ///   - replicas: The members that have the state or may get it.
     ///   - passedOver: The incarnations that a custom placement has not chosen.
     func holderSet(
-        of members: [View.Member], among replicas: [View.Member], without passedOver: [UInt64], for plan: PlacementPlan,
-        in view: View
+        of members: [ClusterView.Member], among replicas: [ClusterView.Member], without passedOver: [UInt64],
+        for plan: PlacementPlan,
+        in view: ClusterView
     ) -> HolderSet? {
         let holders = names(of: members)
         let dropped = Set(passedOver.compactMap(directory))
@@ -50,7 +51,7 @@ extension DurableEntry {
 
     /// Returns true if the holders alone are the voters: the program or an operator has asked for that, or the cluster relies on
     /// a witness. It does if some majority of the voters and the witnesses is no majority of the voters.
-    private func mayShrink(from voters: Int, in view: View) -> Bool {
+    private func mayShrink(from voters: Int, in view: ClusterView) -> Bool {
         let witnesses = view.members.count { $0.role == .witness }
         let present = view.members.compactMap { directory(of: $0.incarnation).flatMap { hosts[$0] } }
         return acceptsLoss || present.allSatisfy(\.directory.shrinks)
@@ -58,7 +59,9 @@ extension DurableEntry {
     }
 
     /// Sorts voters by their claim to stay: first the replicas, then the last holders, and then by name.
-    private func sortedByPresence(_ voters: [UInt64: String], among replicas: [View.Member]) -> [(UInt64, String)] {
+    private func sortedByPresence(_ voters: [UInt64: String], among replicas: [ClusterView.Member]) -> [(
+        UInt64, String
+    )] {
         let present = names(of: replicas)
         let last = vote.sets.last?.holders ?? [:]
         func rank(_ voter: (key: UInt64, value: String)) -> (Int, String, UInt64) {
@@ -67,13 +70,13 @@ extension DurableEntry {
         return voters.sorted { rank($0) < rank($1) }.map { ($0.key, $0.value) }
     }
 
-    private func names(of members: [View.Member]) -> [UInt64: String] {
+    private func names(of members: [ClusterView.Member]) -> [UInt64: String] {
         members.reduce(into: [:]) { names, member in
             if let directory = directory(of: member.incarnation) { names[directory] = member.name }
         }
     }
 
-    private func leaseTimes(of replicas: [View.Member]) -> [String: Int64] {
+    private func leaseTimes(of replicas: [ClusterView.Member]) -> [String: Int64] {
         names(of: replicas).reduce(into: [:]) { $0[$1.value] = hosts[$1.key]?.directory.leaseTime }
     }
 }

@@ -135,7 +135,9 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     /// Adds a host. The clock only keeps a failed recovery from outbidding a later one.
-    mutating func add(_ directory: DataDirectory, of member: View.Member, in view: View, at time: Timestamp?) {
+    mutating func add(
+        _ directory: DataDirectory, of member: ClusterView.Member, in view: ClusterView, at time: Timestamp?
+    ) {
         count(view.members)
         retired.remove(member.name)
         if directory.origin != 0 { memberWithHistory = member.name }
@@ -145,7 +147,7 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     /// Forgets the offers of members that are gone, and the hosts that no holder set names.
-    mutating func keep(only view: View) {
+    mutating func keep(only view: ClusterView) {
         count(view.members)
         let members = Set(view.members.map(\.incarnation))
         excused.formIntersection(members)
@@ -156,7 +158,7 @@ package struct DurableEntry: Codable, Sendable {
         }
     }
 
-    private mutating func count(_ all: [View.Member]) {
+    private mutating func count(_ all: [ClusterView.Member]) {
         directoryCount = all.count(where: \.role.hosts)
         witnessCount = all.count { !$0.role.hosts }
     }
@@ -199,7 +201,9 @@ package struct DurableEntry: Codable, Sendable {
 
     /// Returns true if a recovery need not wait for a member that does not host the group. A creation does wait, because it
     /// counts the members instead of their offers.
-    func isExcused(_ member: View.Member) -> Bool { excused.contains(member.incarnation) && !offeredVote.sets.isEmpty }
+    func isExcused(_ member: ClusterView.Member) -> Bool {
+        excused.contains(member.incarnation) && !offeredVote.sets.isEmpty
+    }
 
     /// Notes that a replica cannot take the state.
     mutating func noteRefused(_ node: UInt64) { replicas[node] = nil }
@@ -336,7 +340,7 @@ package struct DurableEntry: Codable, Sendable {
     var disputed: [String]? { vote.verdict?.kept.isEmpty == true ? vote.verdict?.properties : nil }
 
     /// Lets all hosts record a decision about replicas that differ.
-    mutating func noteVerdict(about properties: [String], keeping nodes: Set<UInt64>, in view: View) {
+    mutating func noteVerdict(about properties: [String], keeping nodes: Set<UInt64>, in view: ClusterView) {
         let id = VerdictID(term: vote.term, view: view.number)
         vote.verdict = AuditVerdict(id: id, properties: properties, kept: Set(nodes.compactMap(directory)))
     }
@@ -353,7 +357,7 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     /// Returns true if a member's vote may still be needed, and the present members can establish the next holder set.
-    func needsVote(of node: UInt64, in view: View) -> Bool {
+    func needsVote(of node: UInt64, in view: ClusterView) -> Bool {
         guard let own = directory(of: node), vote.sets.contains(where: { $0.holders[own] != nil }) else { return false }
         return stage == .established
             || view.members.contains { directory(of: $0.incarnation).flatMap { awaitedVoters[$0] } != nil }
@@ -362,7 +366,7 @@ package struct DurableEntry: Codable, Sendable {
     /// Proposes a holder set if the group wants it: when a view begins, or while the group has been suspended for all of its view.
     ///
     /// - Parameter replicas: The members that have the state or may get it.
-    mutating func enter(with next: HolderSet?, among replicas: [View.Member], isRestoring: Bool, at level: Int) {
+    mutating func enter(with next: HolderSet?, among replicas: [ClusterView.Member], isRestoring: Bool, at level: Int) {
         vote.level = level
         self.replicas = replicas.reduce(into: [:]) { $0[$1.incarnation] = $1.name }
         guard wants(next, isRestoring: isRestoring) else { return }

@@ -8,7 +8,7 @@ package struct QuarantineBook: Codable, Sendable {
     private static let recordsMax = 64
 
     private struct Record: Codable {
-        let reason: Quarantine.Reason
+        let reason: ClusterView.Quarantine.Reason
         /// The number of quarantines in a row, and the cluster's time at the start of the last.
         let count: Int
         let began: Int64
@@ -25,7 +25,7 @@ package struct QuarantineBook: Codable, Sendable {
     /// Follows a view change.
     ///
     /// - Parameter countsSilence: False if a node that is often silent is still worth having.
-    mutating func note(_ change: View.Change, countsSilence: Bool) {
+    mutating func note(_ change: ClusterView.Change, countsSilence: Bool) {
         let time = change.time.nanoseconds
         silences = silences.filter { time - $1 < Self.flappingPeriod }
         records = records.filter { _, record in record.returned.map { time - $0 < Self.goodPeriod } ?? true }
@@ -41,7 +41,7 @@ package struct QuarantineBook: Codable, Sendable {
         }
     }
 
-    private mutating func begin(for name: String, because reason: Quarantine.Reason, at time: Int64) {
+    private mutating func begin(for name: String, because reason: ClusterView.Quarantine.Reason, at time: Int64) {
         let former = records[name]?.count ?? 0
         records[name] = Record(reason: reason, count: former + 1, began: time)
         guard records.count > Self.recordsMax else { return }
@@ -70,13 +70,14 @@ package struct QuarantineBook: Codable, Sendable {
     /// - Parameters:
     ///   - time: The cluster's time.
     ///   - first: The length of a first quarantine, in nanoseconds.
-    func quarantines(at time: Int64, first: Int64) -> [Quarantine] {
+    func quarantines(at time: Int64, first: Int64) -> [ClusterView.Quarantine] {
         records.filter { $1.returned == nil && !$1.isRemoved }.sorted { $0.key < $1.key }.map { name, record in
             let length = (1..<record.count).reduce(first) { length, _ in
-                min(2 * length, Quarantine.durationMax.nanoseconds)
+                min(2 * length, ClusterView.Quarantine.durationMax.nanoseconds)
             }
             let served = timeServed(by: name, at: time)
-            return Quarantine(node: name, reason: record.reason, remaining: .nanoseconds(max(0, length - served)))
+            return ClusterView.Quarantine(
+                node: name, reason: record.reason, remaining: .nanoseconds(max(0, length - served)))
         }
     }
 }

@@ -10,7 +10,7 @@ final class ArgumentScreen: Sendable {
     private let methods: [UInt32: ActorSchema.Method]
     private let poller: Poller
     /// The parts that this member has screened, and the replicas of the present view with the check of their calls.
-    private let state = Mutex((parts: PartialMessages(), replicas: [View.Member](), check: CallCheck?.none))
+    private let state = Mutex((parts: PartialMessages(), replicas: [ClusterView.Member](), check: CallCheck?.none))
     /// The limit of an error's description, which travels in the catalogue's ring.
     private static let errorBytesMax = 1000
 
@@ -34,7 +34,7 @@ final class ArgumentScreen: Sendable {
     }
 
     /// Returns false if a message is an update that this replica cannot run, and tells all members so.
-    func accepts(_ message: OrderedMulticast.Message, in view: View) -> Bool {
+    func accepts(_ message: OrderedMulticast.Message, in view: ClusterView) -> Bool {
         guard let problem = problem(of: message.payload, from: message.sender) else { return true }
         let update = RefusedUpdate(
             view: view.number, position: message.position, reason: "The member \"\(view.me.name)\" \(problem)")

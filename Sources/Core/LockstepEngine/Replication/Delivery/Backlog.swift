@@ -21,7 +21,7 @@ package struct Backlog {
     private(set) var isDiscarding = false
 
     private enum Entry {
-        case view(View, GroupPart)
+        case view(ClusterView, GroupPart)
         case message(KeptMessage)
         /// A message that no replica runs.
         case skipped(KeptMessage)
@@ -52,7 +52,7 @@ package struct Backlog {
 
     /// Notes that a view begins. Without a state it drops the kept messages, which the coming state includes, and
     /// returns false: the replica then begins with this view.
-    mutating func begin(_ view: View, _ part: GroupPart) -> Bool {
+    mutating func begin(_ view: ClusterView, _ part: GroupPart) -> Bool {
         if isDiscarding { return true }
         if hasState {
             entries.append(.view(view, part))
@@ -74,9 +74,9 @@ package struct Backlog {
 
     /// Notes that the transfer broke off, so another state is needed, from the present view on. Returns how that view
     /// began, unless the replica knows it already.
-    mutating func loseState() -> (view: View, part: GroupPart)? {
+    mutating func loseState() -> (view: ClusterView, part: GroupPart)? {
         hasState = false
-        var last: (View, GroupPart)?
+        var last: (ClusterView, GroupPart)?
         var kept: Deque<Entry> = []
         for entry in entries {
             if case .view(let view, let part) = entry {

@@ -23,7 +23,7 @@ package struct CatalogueCopy: Sendable {
 /// Its state is a ``CatalogueState``. Its updates are totally ordered, so all members agree on which member was first,
 /// and from when on a group is active.
 package final class Catalogue: Replica, ReplicaState {
-    private(set) var view: View
+    private(set) var view: ClusterView
     private(set) var state: CatalogueState
     package private(set) var updates: UInt64 = 0
     /// False on a node that has just joined, until another member has sent it the catalogue.
@@ -33,7 +33,7 @@ package final class Catalogue: Replica, ReplicaState {
     private let poller: Poller
     private let logger: Logger
 
-    package init(view: View, isWhole: Bool, poller: Poller, logger: Logger) {
+    package init(view: ClusterView, isWhole: Bool, poller: Poller, logger: Logger) {
         self.view = view
         self.isWhole = isWhole
         self.poller = poller
@@ -42,7 +42,7 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     /// The catalogue's own shard: the first that every node takes from its region.
-    static func layout(of view: View) -> ShardLayout {
+    static func layout(of view: ClusterView) -> ShardLayout {
         ShardLayout(
             view: view.number,
             members: view.members.map { member in
@@ -56,7 +56,7 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     /// Begins the next view, after all messages of the previous one were delivered.
-    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         self.view = view
         state.enter(view)
         changedGroups = nil
@@ -205,7 +205,7 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     /// Logs, on every member, that a member cannot serve a group.
-    private func note(_ what: String, _ group: String, _ member: View.Member, _ reason: String) {
+    private func note(_ what: String, _ group: String, _ member: ClusterView.Member, _ reason: String) {
         logger.warning(
             "a member \(what) a group",
             metadata: ["member": "\(member.name)", "group": "\(group)", "reason": "\(reason)"])

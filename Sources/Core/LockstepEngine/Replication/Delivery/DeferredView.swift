@@ -13,7 +13,7 @@ final class DeferredView {
     }
 
     /// Follows a change of some groups, or of all groups for nil. Returns true if the view should end now.
-    func follow(_ catalogue: CatalogueState, changed: Set<GroupID>?, in view: View) -> Bool {
+    func follow(_ catalogue: CatalogueState, changed: Set<GroupID>?, in view: ClusterView) -> Bool {
         if !wish.isUrgent { wish.add(catalogue.viewWish(in: view, of: changed)) }
         if wish.isDue(in: catalogue) {
             wish = .urgent

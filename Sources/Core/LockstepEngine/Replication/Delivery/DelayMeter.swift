@@ -125,7 +125,7 @@ final class DelayMeter {
         return middle > sorted[0] ? middle : nil
     }
 
-    private func note(_ lag: LagWatch.Lag, of member: View.Member, in duty: Duty, at now: Int64) {
+    private func note(_ lag: LagWatch.Lag, of member: ClusterView.Member, in duty: Duty, at now: Int64) {
         // Under full load the slowest disk is a whole buffer behind, however little slower it is. So only its pauses count.
         let seen = duty.needsDisk ? lag.standstill : lag.nanoseconds
         // Members that are equally slow are out of step by as much as one step takes.

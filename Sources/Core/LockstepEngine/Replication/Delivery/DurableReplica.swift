@@ -302,7 +302,7 @@ package final class DurableReplica: Replica {
     // MARK: - Views
 
     /// Logs the beginning of a view. A member without a replica so far has the best log of a recovery.
-    package func begin(_ view: View, _ part: GroupPart) {
+    package func begin(_ view: ClusterView, _ part: GroupPart) {
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         takesAll = false
@@ -318,14 +318,14 @@ package final class DurableReplica: Replica {
     }
 
     // The actor learns of views from the log.
-    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) { takesAll = false }
+    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) { takesAll = false }
 
     package func note(_ change: GroupView) {}
 
     package func noteEnd() { takesAll = true }
 
     /// Follows the catalogue's record of the group.
-    func follow(_ entry: DurableEntry, in view: View, among replicas: [View.Member]) {
+    func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member]) {
         voter.follow(entry, in: view)
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }

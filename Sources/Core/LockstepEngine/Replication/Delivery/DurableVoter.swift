@@ -21,7 +21,7 @@ final class DurableVoter {
         announce = { [group = log.group.name] update in poller.run { $0.announce(.durable(group: group, update)) } }
     }
 
-    func follow(_ entry: DurableEntry, in view: View) {
+    func follow(_ entry: DurableEntry, in view: ClusterView) {
         // A directory that has promised a later term records nothing until the next view has raised the term.
         guard entry.directory(of: view.me.incarnation) != nil, !entry.isOutbid(by: view.me.incarnation) else { return }
         warn(of: entry.suspension)
@@ -41,7 +41,7 @@ final class DurableVoter {
         if let proposed { voteForEnded(entry, proposed, in: view) }
     }
 
-    private func offer(promising vote: Vote, in view: View) {
+    private func offer(promising vote: Vote, in view: ClusterView) {
         let promised = PendingReply(onCancel: .ends)
         log.record(vote, isHolder: false) { promised.succeed(()) }
         task = Task { [log, announce, clock] in
@@ -68,7 +68,7 @@ final class DurableVoter {
 
     /// Records the vote in the directories of this host's former voters, as soon as their processes have released them. So in a group
     /// that shrinks, the last process of a host goes on alone, and the others cannot recover without it.
-    private func voteForEnded(_ entry: DurableEntry, _ proposed: HolderSet.ID, in view: View) {
+    private func voteForEnded(_ entry: DurableEntry, _ proposed: HolderSet.ID, in view: ClusterView) {
         let ended = entry.awaitedVoters.keys.sorted().compactMap { entry.hosts[$0] }.filter { host in
             host.host.isShared(with: view.me.traits.host) && !entry.isHolder(host.incarnation)
                 && host.incarnation != view.me.incarnation

@@ -67,7 +67,7 @@ package final class LagBoard: Sendable {
 
 extension Pollers {
     /// The nodes that were put in quarantine and have not returned, by name.
-    package var quarantines: [Quarantine] {
+    package var quarantines: [ClusterView.Quarantine] {
         lags.quarantineBook.withLock(\.self).quarantines(at: clock.nanoseconds, first: lags.limits.quarantine)
     }
 

@@ -29,7 +29,7 @@ extension PollerLoop {
     ///   - catalogue: The first poller's catalogue in the new view; nil on the first poller itself.
     ///   - connect: Adds the memory of new members to the fabric, and removes the memory of departed members.
     func install(
-        _ next: View, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
+        _ next: ClusterView, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
         connect: (any Fabric) -> Void
     ) {
         leaveView(trim, catalogue)
@@ -396,7 +396,7 @@ package protocol MembershipPort: Sendable {
     func noteRestored(group: Int, in view: UInt64)
 
     /// Requests the state of a group from any of `sources`.
-    func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64)
+    func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64)
 
     /// Returns the progress of the last request for a shard's state.
     func transfer(to shard: Int) -> StateProgress?

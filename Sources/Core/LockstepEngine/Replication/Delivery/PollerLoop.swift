@@ -8,9 +8,9 @@ import LockstepProtocol
 package final class PollerLoop {
     package let poller: Poller
     let fabric: any Fabric
-    package var view: View
+    package var view: ClusterView
     /// The view changes since the last view in which no group was searching for its state.
-    var changes: [View.Change] = []
+    var changes: [ClusterView.Change] = []
     /// True when the view is over and the next has not begun.
     package var isWedged = false
     /// The groups of the cluster, if this is the node's first poller.
@@ -39,7 +39,7 @@ package final class PollerLoop {
     private var replicaWaiters: [ReplicaWaiter] = []
     private var leaveWaiters: [PendingReply] = []
     /// Receives the whole catalogue after each change, and at each view.
-    package var onCatalogue: ((CatalogueState, View) -> Void)?
+    package var onCatalogue: ((CatalogueState, ClusterView) -> Void)?
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
     let deferredView: DeferredView
@@ -85,7 +85,7 @@ package final class PollerLoop {
     }
 
     package init(
-        poller: Poller, fabric: any Fabric, view: View, catalogue: Catalogue?, catalogueQueue: SendQueue,
+        poller: Poller, fabric: any Fabric, view: ClusterView, catalogue: Catalogue?, catalogueQueue: SendQueue,
         others: ArraySlice<Poller> = [], membership: any MembershipPort, bulk: BulkStore? = nil, spins: Bool = true,
         rules: Rules = .all, waitLimits: ViewWaitLimits = ViewWaitLimits()
     ) {
@@ -461,7 +461,7 @@ package final class PollerLoop {
     }
 
     /// Runs `body` between two turns, with access to the memory of all members.
-    package func withFabric<Value>(_ body: (any Fabric, View) -> Value) -> Value { body(fabric, view) }
+    package func withFabric<Value>(_ body: (any Fabric, ClusterView) -> Value) -> Value { body(fabric, view) }
 
     /// The mode of the thread when it is idle: it spins, or shares its core.
     package var mode: NodeStatus.Mode { spinner.value.core == nil ? .sharing : .spinning }

@@ -149,7 +149,7 @@ extension Pollers {
     ///   - connect: Connects each poller's fabric with exactly the members of the next view.
     ///   - then: Told whether this node has the whole catalogue.
     package func install(
-        _ view: View, _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
+        _ view: ClusterView, _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ isWhole: Bool) -> Void
     ) {
         let install: @Sendable (PollerLoop, CatalogueCopy?) -> CatalogueCopy = { loop, catalogue in
@@ -169,7 +169,7 @@ private struct WedgedLoop: Sendable {
     /// The groups whose state this node was given.
     let restored: [GroupID]
     let catalogue: CatalogueState
-    let view: View
+    let view: ClusterView
 
     var lacksGroups: Bool {
         let me = view.me.incarnation

@@ -30,13 +30,13 @@ package protocol Replica: EffectRunner {
     func noteEnd()
 
     /// Begins a view with `replicas`, which all support `level`.
-    func enter(_ view: View, _ replicas: [View.Member], at level: Int)
+    func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int)
 
     /// Tells the actor of the view that has begun, if it is ``ViewAware``.
     func note(_ change: GroupView)
 
     /// Begins a view in which the replica has the state.
-    func begin(_ view: View, _ part: GroupPart)
+    func begin(_ view: ClusterView, _ part: GroupPart)
 
     /// True if a replica that comes later has to be given the state.
     var hasState: Bool { get }
@@ -102,7 +102,7 @@ package protocol ReplicaState: AnyObject {
     func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
 
     /// Begins a view with `replicas`, which all support `level`.
-    func enter(_ view: View, _ replicas: [View.Member], at level: Int)
+    func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int)
 
     /// Tells the actor of the view that has begun, if it is ``ViewAware``.
     func note(_ change: GroupView)
@@ -114,7 +114,7 @@ package protocol ReplicaState: AnyObject {
     func restore(from snapshot: ReplicaSnapshot) throws
 
     /// The divergence of this replica from another, if there is one.
-    var divergence: Divergence? { get }
+    var divergence: GroupStatus.Divergence? { get }
 
     /// Captures the current state, and returns a closure that hashes it on any thread. Equal states have equal hashes.
     func captureHash() -> @Sendable () -> StateHasher
@@ -189,7 +189,7 @@ package protocol RunnerHost: Replica {
 }
 
 extension RunnerHost {
-    package func begin(_ view: View, _ part: GroupPart) {
+    package func begin(_ view: ClusterView, _ part: GroupPart) {
         if let history = part.history { command { $0?.enter(history) } }
         enter(view, part.members, at: part.level)
         if let change = part.change { note(change) }
@@ -201,7 +201,7 @@ extension MessageRunner {
 }
 
 extension Replica {
-    package func begin(_ view: View, _ part: GroupPart) {
+    package func begin(_ view: ClusterView, _ part: GroupPart) {
         enter(view, part.members, at: part.level)
         if let change = part.change { note(change) }
     }
@@ -254,7 +254,7 @@ extension Replica where Self: ReplicaState {
 }
 
 extension ReplicaState {
-    package var divergence: Divergence? { nil }
+    package var divergence: GroupStatus.Divergence? { nil }
 
     package func captureHash() -> @Sendable () -> StateHasher { { StateHasher() } }
 
@@ -262,7 +262,7 @@ extension ReplicaState {
 
     package func outcome(of call: MessageID, isOver: Bool) -> CallOutcome { .unknown }
 
-    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) {}
+    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {}
 
     package func note(_ change: GroupView) {}
 

@@ -6,7 +6,7 @@ import Synchronization
 // Carries a node's messages from one view to the next. Only the poller calls these methods, except for `carry`.
 extension SendQueue {
     /// Opens this member's ring, if it has one, in a view in which every replica is present and this one has the state.
-    func open(_ range: Range<Int>, in view: View, _ part: GroupPart) {
+    func open(_ range: Range<Int>, in view: ClusterView, _ part: GroupPart) {
         let silent = part.layout.members.indices.filter { part.layout.members[$0].ring.isEmpty }
         questions.begin(part.members, silent: silent)
         state.withLock { state in
@@ -21,7 +21,7 @@ extension SendQueue {
     }
 
     /// Refuses all calls until this node has a replica again; it has none in the present view.
-    func refuse(because error: LockstepError, replicas: [View.Member] = []) {
+    func refuse(because error: LockstepError, replicas: [ClusterView.Member] = []) {
         let (queries, unsent, dropped) = state.withLock { state in
             state.refusal = error
             state.replicas = replicas
@@ -57,7 +57,7 @@ extension SendQueue {
     /// Notes that this node is one of the `replicas` of a view: calls wait until the ring is open.
     ///
     /// - Parameter isCanary: True if this replica runs updates before the others.
-    func enter(_ view: View, with replicas: [View.Member], isCanary: Bool) {
+    func enter(_ view: ClusterView, with replicas: [ClusterView.Member], isCanary: Bool) {
         state.withLock { state in
             state.refusal = nil
             state.isCanary = isCanary
@@ -78,7 +78,7 @@ extension SendQueue {
     package var isCanary: Bool { state.withLock { $0.isCanary } }
 
     /// The replicas of the present view.
-    package var replicas: [View.Member] { state.withLock { $0.replicas } }
+    package var replicas: [ClusterView.Member] { state.withLock { $0.replicas } }
 
     /// Closes the ring of an ended view, until the next is opened. This node's messages that the view dropped, and its
     /// messages committed but not sent, are sent again in their order, before any others.

@@ -88,9 +88,9 @@ package final class SendQueue: Sendable {
         /// A lower bound of the callers' deadlines.
         var earliestDeadline = Int64.max
         /// The replicas of the present view.
-        package var replicas: [View.Member] = []
+        package var replicas: [ClusterView.Member] = []
         /// The other replicas; nil if large updates travel in parts in the present view.
-        var bulkReceivers: [View.Member]?
+        var bulkReceivers: [ClusterView.Member]?
         var view: UInt64 = 0
         var isCanary = false
         package var sampler = LatencySampler()
@@ -139,7 +139,7 @@ package final class SendQueue: Sendable {
         /// The number of committed messages that the IDs of calls leave out: see ``MessagePart/isExtra``.
         var extraParts: UInt64 = 0
 
-        init(range: Range<Int>, in view: View) {
+        init(range: Range<Int>, in view: ClusterView) {
             self.range = range
             rank = view.rank
             sender = view.me.incarnation
@@ -334,7 +334,7 @@ package final class SendQueue: Sendable {
     var unavailableMethods: UnavailableMethods { state.withLock { $0.unavailableMethods } }
 
     /// The replicas of the present view, nil before there are any.
-    func present() throws(LockstepError) -> (view: UInt64, replicas: [View.Member])? {
+    func present() throws(LockstepError) -> (view: UInt64, replicas: [ClusterView.Member])? {
         try state.withLock { state throws(LockstepError) in
             if let reason = state.failure ?? state.refusal { throw reason }
             return state.replicas.isEmpty ? nil : (state.view, state.replicas)

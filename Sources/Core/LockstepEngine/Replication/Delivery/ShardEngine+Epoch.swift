@@ -5,7 +5,8 @@ import LockstepProtocol
 // A shard from one view to the next.
 extension ShardEngine {
     /// Begins to receive, and to deliver and send if this replica has the state.
-    mutating func enter(_ part: GroupPart, in view: View, on fabric: any Fabric, isSuspended: Bool, rules: Rules) {
+    mutating func enter(_ part: GroupPart, in view: ClusterView, on fabric: any Fabric, isSuspended: Bool, rules: Rules)
+    {
         precondition(active == nil, "a shard must leave a view before it enters the next")
         let mirrors = part.layout.members.map { fabric.mirror(of: $0.peer) }
         var core = OrderedMulticast(
@@ -61,7 +62,7 @@ extension ShardEngine {
 
     /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused if the group has settled on
     /// `replicas`. If that is nil, this node may soon have a replica, and calls wait.
-    mutating func becomeSpare(of replicas: [View.Member]?) {
+    mutating func becomeSpare(of replicas: [ClusterView.Member]?) {
         isRestored = false
         backlog = nil
         attempt += 1
@@ -143,7 +144,7 @@ extension ShardEngine {
     var mayBeRestored: Bool { !hasFailed && (backlog?.isPromising ?? isRestored) }
 
     /// The members that can provide the state.
-    var sources: [View.Member] { active?.value.part.sources ?? [] }
+    var sources: [ClusterView.Member] { active?.value.part.sources ?? [] }
 
     /// True if the replica takes part in a view with its state.
     package var hasState: Bool { active != nil && backlog == nil && !hasFailed }

@@ -44,7 +44,7 @@ package struct ShardEngine: ~Copyable {
     package struct Active: ~Copyable {
         var core: OrderedMulticast
         var own: OwnMessages
-        let view: View
+        let view: ClusterView
         package let part: GroupPart
         /// Nil if all replicas run the same build.
         let screen: ArgumentScreen?
@@ -105,7 +105,7 @@ package struct ShardEngine: ~Copyable {
     }
 
     /// Evaluates the placement; returns nil if the question was already answered or the shard has failed.
-    mutating func evaluatePlacement(_ request: PlacementContext, as question: UInt64) -> PlacementPoll.Answer? {
+    mutating func evaluatePlacement(_ request: ReplicaPlacement.Context, as question: UInt64) -> PlacementPoll.Answer? {
         guard answered < question, !hasFailed else { return nil }
         answered = question
         return placement.answer(request)

@@ -58,7 +58,7 @@ package final class ThreadedReplica: RunnerHost {
 
     package func noteEnd() { takesAll = true }
 
-    package func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         takesAll = false
         thread.command { $0?.enter(view, replicas, at: level) }
     }

@@ -7,7 +7,7 @@
 /// ```
 public struct Answer<Value> {
     /// The member that the answer belongs to.
-    public let member: View.Member
+    public let member: ClusterView.Member
     /// The result of the member's replica, or why there is none.
     ///
     /// An error that the method threw there comes as ``LockstepError/Code/methodThrew``, with its description, and a member
@@ -19,7 +19,7 @@ public struct Answer<Value> {
     /// - Throws: The reason why there is no result.
     public var value: Value { get throws(LockstepError) { try result.get() } }
 
-    init(_ member: View.Member, _ encoded: EncodedAnswer, decode: ([UInt8]) throws -> Value) {
+    init(_ member: ClusterView.Member, _ encoded: EncodedAnswer, decode: ([UInt8]) throws -> Value) {
         self.member = member
         do {
             result = .success(try decode(encoded.get()))
@@ -38,7 +38,7 @@ public struct Answer<Value> {
 extension Answer: Sendable where Value: Sendable {}
 
 /// A member and its encoded answer.
-package typealias MemberAnswer = (member: View.Member, answer: EncodedAnswer)
+package typealias MemberAnswer = (member: ClusterView.Member, answer: EncodedAnswer)
 
 /// An encoded result, or why there is none.
 package typealias EncodedAnswer = Result<[UInt8], LockstepError>

@@ -1,4 +1,5 @@
 /// A call at a replica, about to run. Code that ``Replicated(level:)`` generates takes it apart.
+@_documentation(visibility: internal)
 public struct Delivery: Sendable {
     /// The number of the method.
     public let method: UInt32

@@ -31,7 +31,7 @@ struct PartialMessages {
     }
 
     /// Drops the messages of senders that have no replica any more.
-    mutating func keep(from replicas: [View.Member]) {
+    mutating func keep(from replicas: [ClusterView.Member]) {
         guard !messages.isEmpty else { return }
         messages = messages.filter { _, message in replicas.contains { $0.incarnation == message.sender } }
     }

@@ -30,7 +30,7 @@ package enum AdmissionTerms: Codable, Sendable {
     case atOnce
     /// The node may be slower than the members by this many nanoseconds at most.
     case probation(margin: Int64)
-    case quarantine(Quarantine.Reason, remainingSeconds: Int)
+    case quarantine(ClusterView.Quarantine.Reason, remainingSeconds: Int)
     /// An operator has removed the node while it was kept out.
     case removed
 }

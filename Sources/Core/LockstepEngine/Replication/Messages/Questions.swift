@@ -9,7 +9,7 @@ final class Questions: Sendable {
         var askedEver = randomNumber() / 2
         var open: [UInt64: Question] = [:]
         /// The members asked in the present view, in rank order, and the indices of the members that cannot answer.
-        var members: [View.Member] = []
+        var members: [ClusterView.Member] = []
         var silent: [Int] = []
 
         func question(_ reply: PendingReply) -> Question {
@@ -22,12 +22,12 @@ final class Questions: Sendable {
     }
 
     private struct Question {
-        let members: [View.Member]
+        let members: [ClusterView.Member]
         /// The members' answers, by rank.
         var answers: [EncodedAnswer?]
         let reply: PendingReply
 
-        init(members: [View.Member], reply: PendingReply) {
+        init(members: [ClusterView.Member], reply: PendingReply) {
             self.members = members
             self.reply = reply
             answers = Array(repeating: nil, count: members.count)
@@ -54,7 +54,7 @@ final class Questions: Sendable {
     }
 
     /// Prepares for a view: questions asked since the previous view ended are sent to its members.
-    func begin(_ members: [View.Member], silent: [Int]) {
+    func begin(_ members: [ClusterView.Member], silent: [Int]) {
         state.withLock { state in
             state.members = members
             state.silent = silent

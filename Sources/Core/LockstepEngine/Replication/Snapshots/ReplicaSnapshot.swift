@@ -9,7 +9,7 @@ package struct LogRequest: Codable, Sendable {
     /// The entry in which the member has crashed.
     var poison: LogEntryID?
     /// The history that the member wants, if it has to begin anew with a snapshot.
-    var retention = SnapshotPolicy.Retention.snapshots(1)
+    var retention = GroupOptions.SnapshotPolicy.Retention.snapshots(1)
     /// True once the member has asked all others in vain. Until then, a source refuses if it lacks a part of that history.
     var acceptsLess = false
     /// The verdict with which the member's last snapshot is marked.

@@ -2,6 +2,7 @@
 ///
 /// A property that the snapshot lacks keeps its value, and one that the replica lacks is passed over, so that
 /// snapshots outlive changes to the actor.
+@_documentation(visibility: internal)
 public struct StateReader: Sendable {
     /// The name under which a snapshot stores a level above 1.
     static let levelName = "lockstep.level"

@@ -2,6 +2,7 @@
 ///
 /// The writer takes the values without copying or encoding them. They are encoded later, so a snapshot of a large state
 /// delays no call.
+@_documentation(visibility: internal)
 public struct StateWriter: ~Copyable, Sendable {
     private var fields: [CapturedState.Field] = []
 

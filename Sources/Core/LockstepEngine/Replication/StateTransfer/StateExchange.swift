@@ -87,7 +87,7 @@ package final class StateExchange: Sendable {
     // MARK: - Asking
 
     /// Asks the sources in turn for a group's state, until one sends it or the view ends.
-    package func ask(_ sources: [View.Member], for group: GroupID, shard: Int, in view: UInt64) {
+    package func ask(_ sources: [ClusterView.Member], for group: GroupID, shard: Int, in view: UInt64) {
         guard !sources.isEmpty else { return }
         state.withLock { state in
             guard !state.hasEnded else { return }

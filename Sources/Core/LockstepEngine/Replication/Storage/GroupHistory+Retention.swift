@@ -2,7 +2,7 @@ import LockstepLog
 
 extension GroupHistory {
     /// Returns the oldest snapshot that a retention keeps; nil if there is no snapshot.
-    func oldestSnapshot(in retention: SnapshotPolicy.Retention) -> Snapshot? {
+    func oldestSnapshot(in retention: GroupOptions.SnapshotPolicy.Retention) -> Snapshot? {
         guard let last = snapshots.last else { return nil }
         let oldest: Snapshot? =
             switch retention {
@@ -15,7 +15,7 @@ extension GroupHistory {
     }
 
     /// Returns true if a retention asks for a time before a snapshot.
-    func lacksPast(before snapshot: Snapshot, for retention: SnapshotPolicy.Retention) -> Bool {
+    func lacksPast(before snapshot: Snapshot, for retention: GroupOptions.SnapshotPolicy.Retention) -> Bool {
         guard snapshot.position.index > 0, let last = snapshots.last else { return false }
         return switch retention {
         case .snapshots, .bytes: false
@@ -25,7 +25,7 @@ extension GroupHistory {
     }
 
     /// Forgets the history that need not be kept.
-    mutating func keep(_ retention: SnapshotPolicy.Retention) {
+    mutating func keep(_ retention: GroupOptions.SnapshotPolicy.Retention) {
         if let oldest = oldestSnapshot(in: retention) { removeAll(before: oldest) }
     }
 }

@@ -3,10 +3,10 @@ import Synchronization
 
 /// The settings and the algorithms with which a node signs the history of a group.
 package struct LogSigning: Sendable {
-    private let settings: HistorySigning
+    private let settings: GroupOptions.HistorySigning
     private let algorithms: SigningAlgorithms
 
-    package init(_ settings: HistorySigning, using algorithms: SigningAlgorithms) {
+    package init(_ settings: GroupOptions.HistorySigning, using algorithms: SigningAlgorithms) {
         self.settings = settings
         self.algorithms = algorithms
     }

@@ -23,7 +23,7 @@ package final class GroupLog: Sendable {
     package let crashNote: CrashNote?
     /// The entry in which this build has crashed, if loading the log at the start would run it again.
     package let poison: Poison?
-    let policy: SnapshotPolicy
+    let policy: GroupOptions.SnapshotPolicy
     private let state: Mutex<State>
 
     private struct State {
@@ -42,7 +42,7 @@ package final class GroupLog: Sendable {
     ///
     /// - Parameter decode: Checks that a snapshot of another release can be decoded.
     package init(
-        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy,
+        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: GroupOptions.SnapshotPolicy,
         signing: LogSigning? = nil, in node: NodeLog,
         decode: (LoggedState) throws -> Void
     ) throws {

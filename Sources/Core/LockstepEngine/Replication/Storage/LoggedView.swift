@@ -20,7 +20,7 @@ package struct LoggedView: Sendable, Codable {
         let role: NodeRole
         let labels: NodeLabels
 
-        init(_ member: View.Member, isReplica: Bool) {
+        init(_ member: ClusterView.Member, isReplica: Bool) {
             name = member.name
             incarnation = member.incarnation
             self.isReplica = isReplica
@@ -29,14 +29,14 @@ package struct LoggedView: Sendable, Codable {
             labels = member.labels
         }
 
-        func member(at rank: Int) -> View.Member {
-            View.Member(
+        func member(at rank: Int) -> ClusterView.Member {
+            ClusterView.Member(
                 name: name, rank: rank, incarnation: incarnation, processID: processID,
                 traits: NodeTraits(role, labels, on: .unshared), regionSize: 0, peer: Peer(rank))
         }
     }
 
-    init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64, history: HistoryID?) {
+    init(_ view: ClusterView, _ replicas: [ClusterView.Member], level: Int, term: UInt64, history: HistoryID?) {
         self.term = term
         number = view.number
         self.level = level
@@ -46,14 +46,16 @@ package struct LoggedView: Sendable, Codable {
         failed = view.change?.failed.map(\.incarnation) ?? []
     }
 
-    private var allMembers: [View.Member] { members.enumerated().map { rank, member in member.member(at: rank) } }
+    private var allMembers: [ClusterView.Member] {
+        members.enumerated().map { rank, member in member.member(at: rank) }
+    }
 
     /// The replicas, in the order in which entries count their senders.
-    package var replicas: [View.Member] { allMembers.filter { members[$0.rank].isReplica } }
+    package var replicas: [ClusterView.Member] { allMembers.filter { members[$0.rank].isReplica } }
 
     /// Returns the view as an incarnation sees it; as its first member does if that incarnation was not in it.
-    func view(of incarnation: UInt64, change: View.Change? = nil) -> View {
-        View(
+    func view(of incarnation: UInt64, change: ClusterView.Change? = nil) -> ClusterView {
+        ClusterView(
             number: number, members: allMembers, rank: members.firstIndex { $0.incarnation == incarnation } ?? 0,
             change: change)
     }
@@ -61,7 +63,7 @@ package struct LoggedView: Sendable, Codable {
     /// Returns the change from the group's view before, which may have been one of an earlier cluster.
     func change(from former: LoggedView, at time: Timestamp) -> GroupView? {
         let gone = former.replicas.filter { replica in !members.contains { $0.incarnation == replica.incarnation } }
-        let change = View.Change(
+        let change = ClusterView.Change(
             time: time, joined: [], left: gone.filter { left.contains($0.incarnation) },
             failed: gone.filter { failed.contains($0.incarnation) },
             silent: gone.filter { !(left + failed).contains($0.incarnation) })

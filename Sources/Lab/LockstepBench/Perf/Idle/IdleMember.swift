@@ -1,6 +1,6 @@
 import ArgumentParser
 import CLockstep
-import Lockstep
+@_spi(RawGroups) import Lockstep
 
 /// One member of a measurement, started by `lockstep-lab perf idle`.
 struct IdleMember: AsyncParsableCommand {

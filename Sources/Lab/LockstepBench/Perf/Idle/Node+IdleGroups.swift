@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 
 extension Node {
     /// Hosts groups that nothing is sent to.

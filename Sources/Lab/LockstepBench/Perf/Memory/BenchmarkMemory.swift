@@ -43,7 +43,9 @@ struct BenchmarkMemory: Sendable {
     func offset(of word: Word) -> Int { base + word.rawValue * Word.stride }
 
     /// Returns true if all initial members are in the view: a departed member's memory has no mirror.
-    fileprivate func isComplete(in view: View) -> Bool { incarnations.isSubset(of: view.members.map(\.incarnation)) }
+    fileprivate func isComplete(in view: ClusterView) -> Bool {
+        incarnations.isSubset(of: view.members.map(\.incarnation))
+    }
 }
 
 extension Node {
@@ -51,7 +53,7 @@ extension Node {
     ///
     /// - Throws: An error if a member is gone, or the error of `body`.
     func runOnPoller<Value: Sendable>(
-        with memory: BenchmarkMemory, _ body: @escaping @Sendable (BenchmarkWords, View) throws -> Value
+        with memory: BenchmarkMemory, _ body: @escaping @Sendable (BenchmarkWords, ClusterView) throws -> Value
     ) async throws -> Value {
         try await runOnPoller { fabric, view in
             Result {

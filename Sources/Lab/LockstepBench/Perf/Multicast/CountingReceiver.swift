@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 
 /// Adds up every byte of every message, until each sender has marked its end.
 struct CountingReceiver: RawReceiver {

@@ -1,5 +1,5 @@
 import CLockstep
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepFabric
 import LockstepFleet
 

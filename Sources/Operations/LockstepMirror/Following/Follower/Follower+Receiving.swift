@@ -59,7 +59,8 @@ extension Follower {
         }
     }
 
-    private func receiveWelcome(from member: MemberConnection, policy: MirrorPolicy, promotions: Int, isBound: Bool) {
+    private func receiveWelcome(from member: MemberConnection, policy: Mirroring.Policy, promotions: Int, isBound: Bool)
+    {
         member.handshake = .accepted(isBound: isBound)
         lastConnectionError = nil
         directory.record.policies[member.name] = policy

@@ -41,7 +41,7 @@ final class Follower {
     /// The text of the last error that has ended a connection, if an operator must fix its cause.
     var lastConnectionError: String?
     private let channels: any Transport
-    private let view: () -> [View.Member]
+    private let view: () -> [ClusterView.Member]
 
     // MARK: The groups
 
@@ -78,7 +78,7 @@ final class Follower {
     ///   - view: Returns the members of the primary cluster, as far as they are known.
     init(
         _ directory: MirrorDirectory, _ channels: any Transport, scrubs: Bool,
-        view: @escaping () -> [View.Member]
+        view: @escaping () -> [ClusterView.Member]
     ) {
         let record = directory.record
         greeting = Greeting(
@@ -197,10 +197,10 @@ final class Follower {
     // MARK: - Periodic work
 
     /// The members of the primary cluster that may hold logs. A witness holds none.
-    var hosts: [View.Member] { view().filter { $0.role != .witness } }
+    var hosts: [ClusterView.Member] { view().filter { $0.role != .witness } }
 
     /// Returns true if a member has accepted this mirror, and is still connected.
-    func isAccepted(by host: View.Member) -> Bool { members[host.incarnation]?.hasAccepted == true }
+    func isAccepted(by host: ClusterView.Member) -> Bool { members[host.incarnation]?.hasAccepted == true }
 
     /// Makes the current turn, or else the next turn, do the periodic work.
     func scheduleTickNow() { nextTickAt = 0 }
@@ -222,14 +222,14 @@ final class Follower {
     }
 
     /// Closes the connections that are silent, or whose members have left the view.
-    private func closeStaleConnections(keeping hosts: [View.Member]) {
+    private func closeStaleConnections(keeping hosts: [ClusterView.Member]) {
         for member in members.values {
             let isInView = hosts.contains { $0.incarnation == member.incarnation }
             if member.link.isSilent || !isInView { member.link.close() }
         }
     }
 
-    private func connect(to hosts: [View.Member]) {
+    private func connect(to hosts: [ClusterView.Member]) {
         for host in hosts where members[host.incarnation] == nil {
             members[host.incarnation] = MemberConnection(to: host, through: channels)
         }
@@ -242,7 +242,7 @@ final class Follower {
     }
 
     /// Records that the mirror belongs to this cluster, once all members of one view have accepted the mirror.
-    private func attachIfAccepted(by hosts: [View.Member]) {
+    private func attachIfAccepted(by hosts: [ClusterView.Member]) {
         guard !hosts.isEmpty, hosts.allSatisfy(isAccepted) else { return }
         let names = Set(hosts.map(\.name))
         directory.record.isAttached = true

@@ -50,7 +50,7 @@ final class MemberConnection {
     var snapshotStream: StreamID?
 
     /// Begins to connect to a member. Returns nil if no channel can be opened now.
-    init?(to member: View.Member, through channels: any Transport) {
+    init?(to member: ClusterView.Member, through channels: any Transport) {
         var address = member.channelAddress
         address.isForMirror = true
         guard let channel = channels.open(to: address) else { return nil }

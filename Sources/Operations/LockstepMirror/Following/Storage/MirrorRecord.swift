@@ -19,7 +19,7 @@ struct MirrorRecord: Codable, Sendable, Equatable {
     /// True once a member has said that another mirror has replaced this one.
     var isReplaced = false
     /// The fence of each member, by name.
-    var policies: [String: MirrorPolicy] = [:]
+    var policies: [String: Mirroring.Policy] = [:]
     /// The cut has all updates that were answered before this time of the primary cluster; nil before the first cut.
     var completeUntil: Int64?
     /// The number by which a witness recognizes a repeat of this directory's promotion.

@@ -80,17 +80,17 @@ private struct FixedView: MembershipPort {
     func requestView(in view: UInt64) {}
     func noteRestored(group: Int, in view: UInt64) {}
     func noteCatalogue(in view: UInt64) {}
-    func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {}
+    func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64) {}
     func transfer(to shard: Int) -> StateProgress? { nil }
 
     func giveUp(_ error: LockstepError) {}
 }
 
-private let twoMembers = View(
+private let twoMembers = ClusterView(
     number: 1,
     members: [
-        View.Member(name: "a", rank: 0, incarnation: 1, processID: 1, regionSize: 1 << 20, peer: Peer(0)),
-        View.Member(name: "b", rank: 1, incarnation: 2, processID: 2, regionSize: 1 << 20, peer: Peer(1)),
+        ClusterView.Member(name: "a", rank: 0, incarnation: 1, processID: 1, regionSize: 1 << 20, peer: Peer(0)),
+        ClusterView.Member(name: "b", rank: 1, incarnation: 2, processID: 2, regionSize: 1 << 20, peer: Peer(1)),
     ],
     rank: 0
 )

@@ -8,7 +8,9 @@ import Testing
 @testable import LockstepEngine
 
 /// Where there are several NUMA nodes: in the rig, or on a host that has them.
-@Suite("Pollers on NUMA nodes", .enabled(if: (try? PollerPlan.automatic.homes(near: nil).count) ?? 1 > 1))
+@Suite(
+    "Pollers on NUMA nodes", .enabled(if: (try? NodeConfiguration.PollerPlan.automatic.homes(near: nil).count) ?? 1 > 1)
+)
 struct NUMATests {
     @Test("Each poller keeps its thread and memory on its NUMA node")
     func eachPollerKeepsToItsNodeWithItsMemory() async throws {
@@ -45,9 +47,9 @@ struct NUMATests {
 
     @Test("The first poller runs on the device's NUMA node")
     func theNodeOfTheDeviceComesFirst() throws {
-        let all = try PollerPlan.automatic.homes(near: nil).compactMap(\.numaNode)
+        let all = try NodeConfiguration.PollerPlan.automatic.homes(near: nil).compactMap(\.numaNode)
         let last = try #require(all.last)
-        #expect(try PollerPlan.automatic.homes(near: last).first?.numaNode == last)
-        #expect(try PollerPlan.numaNodes([last]).homes(near: nil) == [PollerHome(numaNode: last)])
+        #expect(try NodeConfiguration.PollerPlan.automatic.homes(near: last).first?.numaNode == last)
+        #expect(try NodeConfiguration.PollerPlan.numaNodes([last]).homes(near: nil) == [PollerHome(numaNode: last)])
     }
 }

@@ -14,7 +14,8 @@ struct PollersTests {
     /// Three nodes, over shared memory or the loopback network, with so many pollers each.
     private static func cluster(_ pollers: [Int], isAbroad: Bool = false) -> ClusterFixture {
         var cluster = ClusterFixture(size: pollers.count, seeds: isAbroad ? NodeAddress.free(2) : [])
-        let plans = Dictionary(uniqueKeysWithValues: zip(["a", "b", "c"], pollers.map { PollerPlan.count($0) }))
+        let plans = Dictionary(
+            uniqueKeysWithValues: zip(["a", "b", "c"], pollers.map { NodeConfiguration.PollerPlan.count($0) }))
         cluster.pollers = { plans[$0] ?? .count(2) }
         return cluster
     }
@@ -114,14 +115,16 @@ struct PollersTests {
     @Test(
         "An invalid poller plan is rejected",
         arguments: [.count(0), .count(3), .count(16), .numaNodes([]), .numaNodes([0, 0]), .numaNodes([0, 1, 2])]
-            as [PollerPlan])
-    func badPlans(plan: PollerPlan) {
+            as [NodeConfiguration.PollerPlan])
+    func badPlans(plan: NodeConfiguration.PollerPlan) {
         #expect(throws: LockstepError.self) { try plan.check() }
     }
 
     @Test("The error for a missing NUMA node names it")
     func aNUMANodeThatIsNotThereIsNamed() throws {
-        let error = #expect(throws: LockstepError.self) { try PollerPlan.numaNodes([63]).homes(near: nil) }
+        let error = #expect(throws: LockstepError.self) {
+            try NodeConfiguration.PollerPlan.numaNodes([63]).homes(near: nil)
+        }
         #expect(error?.message.contains("63") == true)
     }
 

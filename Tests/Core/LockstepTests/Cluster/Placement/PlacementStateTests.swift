@@ -11,15 +11,15 @@ struct PlacementStateTests {
     private let custom = ReplicaPlacement.custom("mine") { _ in [] }
 
     /// A view of nodes that are named by letters; those in capitals are witnesses.
-    private func view(_ number: UInt64, _ names: String, as name: Character = "a") -> View {
+    private func view(_ number: UInt64, _ names: String, as name: Character = "a") -> ClusterView {
         let members = names.enumerated().map { rank, name in
-            View.Member(
+            ClusterView.Member(
                 name: String(name), rank: rank, incarnation: UInt64(name.asciiValue ?? 0), processID: 1,
                 traits: NodeTraits(name.isUppercase ? .witness : .member, ["host": "h\(name)"]),
                 regionSize: 1 << 20, peer: Peer(rank)
             )
         }
-        return View(number: number, members: members, rank: members.firstIndex { $0.name == String(name) } ?? 0)
+        return ClusterView(number: number, members: members, rank: members.firstIndex { $0.name == String(name) } ?? 0)
     }
 
     private func registration(_ placement: ReplicaPlacement, hasState: Bool = true) -> Registration {
@@ -30,7 +30,7 @@ struct PlacementStateTests {
     }
 
     /// A group that all members of a view host, witnesses aside.
-    private func hosted(_ placement: ReplicaPlacement, in view: View, hasState: Bool = true) -> CatalogueState {
+    private func hosted(_ placement: ReplicaPlacement, in view: ClusterView, hasState: Bool = true) -> CatalogueState {
         var state = CatalogueState()
         for member in view.members where member.role.hosts {
             _ = state.host(registration(placement, hasState: hasState), on: member, in: view)
@@ -38,7 +38,7 @@ struct PlacementStateTests {
         return state
     }
 
-    private func replicas(_ state: CatalogueState, _ view: View) -> String {
+    private func replicas(_ state: CatalogueState, _ view: ClusterView) -> String {
         let placement = state.placement(of: "g", in: view)
         return "\(placement?.replicas.joined() ?? "")+\(placement?.restoring.joined() ?? "")"
     }
@@ -53,11 +53,11 @@ struct PlacementStateTests {
     }
 
     /// Supplies the results of the members' placement functions.
-    private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: View) {
+    private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: ClusterView) {
         for member in view.members {
             guard let answer = answers[Character(member.name)],
                 let question = state.placementQuestion(
-                    of: "g", in: View(number: view.number, members: view.members, rank: member.rank))
+                    of: "g", in: ClusterView(number: view.number, members: view.members, rank: member.rank))
             else { continue }
             let nodes = answer.map { UInt64($0.asciiValue ?? 0) }.sorted()
             state.note(

@@ -9,7 +9,7 @@ import Testing
 /// The catalogue of a cluster whose members do at once all that it asks for.
 private struct PlacedCluster {
     private var state = CatalogueState()
-    private(set) var view = View(number: 0, members: [], rank: 0)
+    private(set) var view = ClusterView(number: 0, members: [], rank: 0)
     let groups: [GroupID]
     /// The number of replicas that members have been given since the groups began.
     private(set) var transfers = 0
@@ -39,11 +39,11 @@ private struct PlacedCluster {
 
     private mutating func enter(_ nodes: [(incarnation: UInt64, labels: NodeLabels)]) {
         let members = nodes.enumerated().map { rank, node in
-            View.Member(
+            ClusterView.Member(
                 name: "n\(node.incarnation)", rank: rank, incarnation: node.incarnation, processID: 1,
                 traits: NodeTraits(.member, node.labels), regionSize: 1 << 20, peer: Peer(rank))
         }
-        view = View(number: view.number + 1, members: members, rank: 0)
+        view = ClusterView(number: view.number + 1, members: members, rank: 0)
         state.enter(view)
         for group in groups {
             guard let placement = state.placement(of: group, in: view), !placement.restoring.isEmpty else { continue }
@@ -53,7 +53,7 @@ private struct PlacedCluster {
                 transfers += 1
             }
             for member in state.senders(of: group, in: view) {
-                let own = View(number: view.number, members: members, rank: member.rank)
+                let own = ClusterView(number: view.number, members: members, rank: member.rank)
                 if case .leavingReplica(let move) = state.way(to: group, in: own) {
                     state.noteDrained(group.name, move: move)
                 }
@@ -72,7 +72,7 @@ private struct PlacedCluster {
         return Int(view.number - first)
     }
 
-    var replicas: [[View.Member]] { groups.map { state.senders(of: $0, in: view) } }
+    var replicas: [[ClusterView.Member]] { groups.map { state.senders(of: $0, in: view) } }
 
     var loads: [Int] { replicas.joined().reduce(into: view.members.map { _ in 0 }) { $0[$1.rank] += 1 } }
 

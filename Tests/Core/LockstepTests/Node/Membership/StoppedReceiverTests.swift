@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import Lockstep
+@_spi(RawGroups) @testable import Lockstep
 
 extension ProcessTests {
     /// A process that is stopped while it reads a raw message in the memory of its sender.

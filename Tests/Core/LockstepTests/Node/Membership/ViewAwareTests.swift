@@ -153,16 +153,16 @@ struct ViewAwareTests {
     func hearNothingAsLongAsSomeReplicaWouldNot() {
         var state = CatalogueState()
         let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
-        func view(_ number: UInt64, _ names: String) -> View {
+        func view(_ number: UInt64, _ names: String) -> ClusterView {
             let members = names.enumerated().map { rank, name in
-                View.Member(
+                ClusterView.Member(
                     name: String(name), rank: rank, incarnation: UInt64(name.asciiValue ?? 0), processID: 1,
                     regionSize: 1 << 20, peer: Peer(rank)
                 )
             }
-            let change = View.Change(
+            let change = ClusterView.Change(
                 time: Timestamp(nanoseconds: 1), joined: [], left: [], failed: [], silent: [])
-            return View(number: number, members: members, rank: 0, change: change)
+            return ClusterView(number: number, members: members, rank: 0, change: change)
         }
         for member in view(1, "abc").members {
             let schema = ActorSchema(type: "Locks", methods: [], isViewAware: member.name != "c")

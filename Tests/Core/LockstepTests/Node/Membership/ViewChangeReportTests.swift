@@ -7,7 +7,7 @@ import Testing
 @Suite("View change reports", .timeLimit(.minutes(2)))
 struct ViewChangeReportTests {
     /// The report of the first change at a node, which may come a moment after the view.
-    private func report(of node: Node) async -> ViewChangeReport {
+    private func report(of node: Node) async -> ClusterView.ChangeReport {
         while true {
             if let report = await node.membership.changes.first { return report }
             await Task.yield()
@@ -60,7 +60,7 @@ struct ViewChangeReportTests {
         let nodes = try await ClusterFixture(size: 3).found()
         await nodes[1].leave()
         let leader = await report(of: nodes[0])
-        #expect(leader.steps.map(\.phase) == ViewChangeReport.Phase.allCases)
+        #expect(leader.steps.map(\.phase) == ClusterView.ChangeReport.Phase.allCases)
         #expect(zip(leader.steps, leader.steps.dropFirst()).allSatisfy { $0.after <= $1.after })
         #expect(leader.description.hasPrefix("view 2 without b (left): wedged after "))
         await leave(nodes)

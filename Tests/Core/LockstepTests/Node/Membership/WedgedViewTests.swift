@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 import Testing
 
-@testable import Lockstep
+@_spi(RawGroups) @testable import Lockstep
 @testable import LockstepEngine
 
 /// Deliveries after one view has ended and before the next has begun.

@@ -95,7 +95,7 @@ struct NodeReportTests {
             for diary in diaries { try await diary.add(1) }
             let survey = GroupSurvey()
             // A reading that has had to give a busy poller up is repeated.
-            func groups() async -> [GroupReport] {
+            func groups() async -> [NodeReport.Group] {
                 while true {
                     var report = NodeReport(cluster: "shop", node: "a")
                     await survey.read(nodes[0].lifecycle.incarnation.registry, into: &report)

@@ -36,7 +36,7 @@ struct ReadinessTests {
         try await withQuarantinedNode { cluster, node, log in
             let report = await node.report()
             #expect(report.state == .joining && report.notReady != nil)
-            #expect(report.problems.first?.advice == NodeProblem.keptOutAdvice)
+            #expect(report.problems.first?.advice == NodeReport.Problem.keptOutAdvice)
             _ = try await node.host("later") { Diary(actorSystem: $0) }
             try await log.wait(for: "a member is excluded", "silent")
             try await log.wait(for: "a member has returned", "silent")
@@ -77,7 +77,7 @@ struct ReadinessTests {
     @Test("A node stays ready in the first seconds of each vote on new holders, and in no other suspension")
     func vote() {
         var report = NodeReport(cluster: "shop", node: "a")
-        report.groups = [GroupReport(name: "stock", poller: 0, state: .suspended)]
+        report.groups = [NodeReport.Group(name: "stock", poller: 0, state: .suspended)]
         #expect(report.notReady != nil)
         report.groups[0].noteCommonPause(in: 7, at: report.takenAt)
         #expect(report.notReady == nil)

@@ -1,5 +1,5 @@
 import Glibc
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepTesting
 import Testing
 

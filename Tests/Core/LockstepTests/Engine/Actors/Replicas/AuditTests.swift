@@ -81,7 +81,7 @@ struct AuditTests {
         try await withDrifters(auditInterval: 1, logger: log.logger) { drifters in
             for _ in 0..<5 { _ = try await drifters[0].step() }
             try await drifters[1].slip()
-            var found: Divergence?
+            var found: GroupStatus.Divergence?
             while found == nil {
                 _ = try await drifters[2].step()
                 found = try await drifters[0].group.status().divergence
@@ -104,7 +104,7 @@ struct AuditTests {
             for _ in 0..<5 { _ = try await drifters[0].step() }
             #expect(try await drifters[0].group.status().divergence == nil)
             try await drifters[1].slip()
-            var found: Divergence?
+            var found: GroupStatus.Divergence?
             while found == nil {
                 _ = try await drifters[2].step()
                 found = try await drifters[0].group.status().divergence
@@ -179,7 +179,7 @@ struct AuditTests {
         let wrong = report(&other, a: 1, b: 2)
         let found = [audit.compare(mine, of: "x").isNew, audit.compare(wrong, of: "y").isNew]
         #expect(found == [false, true])
-        #expect(audit.divergence == Divergence(member: "y", versions: 1...1, properties: ["b"]))
+        #expect(audit.divergence == GroupStatus.Divergence(member: "y", versions: 1...1, properties: ["b"]))
         let again = audit.compare(wrong, of: "z").isNew
         #expect(!again, "one is enough")
     }

@@ -264,18 +264,18 @@ struct RepairTests {
     func tally(replicas: String, expected: String) {
         var poll = AuditPoll(number: 1, properties: ["p"], followsUpgrade: false)
         var builds: [UInt64: UInt64] = [:]
-        var members: [View.Member] = []
+        var members: [ClusterView.Member] = []
         for (rank, replica) in replicas.enumerated() {
             let node = UInt64(rank)
             members.append(
-                View.Member(
+                ClusterView.Member(
                     name: "\(rank)", rank: rank, incarnation: node, processID: 1, regionSize: 1, peer: Peer(rank)))
             builds[node] = replica == "b" ? 2 : 1
             guard replica != "-" else { continue }
             let hashes = replica == "?" ? [:] : ["p": UInt64(replica.wholeNumberValue ?? 9)]
             poll.ballots[node] = AuditPoll.Ballot(version: replica == "v" ? 2 : 1, hashes: hashes)
         }
-        let finding = poll.finding(among: builds, in: View(number: 1, members: members, rank: 0))
+        let finding = poll.finding(among: builds, in: ClusterView(number: 1, members: members, rank: 0))
         let refill = finding?.minority.map { "refill \($0.sorted())" }
         let outcome = refill ?? (finding == nil ? "serve" : "stop")
         #expect(outcome == expected)

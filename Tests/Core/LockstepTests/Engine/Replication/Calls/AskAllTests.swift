@@ -190,7 +190,7 @@ struct AskAllTests {
     @Test("Answers are matched to the members of the view in which the call was sent")
     func goesToTheMembersOfTheViewThatItIsSentIn() throws {
         let members = ["a", "b", "c"].enumerated().map { rank, name in
-            View.Member(
+            ClusterView.Member(
                 name: name, rank: rank, incarnation: UInt64(rank), processID: 1, regionSize: 1, peer: Peer(rank))
         }
         let questions = Questions()

@@ -82,7 +82,7 @@ struct OneMemberTests {
         }
     }
 
-    private func member(_ place: Int, of clerk: Clerk.Handle) throws -> View.Member {
+    private func member(_ place: Int, of clerk: Clerk.Handle) throws -> ClusterView.Member {
         try #require(clerk.group.members.dropFirst(place).first)
     }
 
@@ -317,7 +317,7 @@ struct OneMemberTests {
         let region = try SharedMemoryRegion(name: "one-member", size: 1 << 20)
         let calls = MemberCalls(pollers: Pollers(region, homes: [PollerHome()]))
         func call(deadline: Int64 = .max) async -> LockstepError.Code? {
-            let other = View.Member(
+            let other = ClusterView.Member(
                 name: "b", rank: 1, incarnation: 2, processID: 2, regionSize: 1 << 20, peer: Peer(1))
             let call = MemberCalls.OutgoingCall(member: other, bytes: callBytes(), isQuery: false, deadline: deadline)
             return await code { _ = try await calls.make(call) }

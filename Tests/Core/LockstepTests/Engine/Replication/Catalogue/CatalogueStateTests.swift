@@ -10,14 +10,14 @@ import Testing
 struct CatalogueStateTests {
     private let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
 
-    private func view(_ number: UInt64, _ names: String, as name: Character) -> View {
+    private func view(_ number: UInt64, _ names: String, as name: Character) -> ClusterView {
         let members = names.enumerated().map { rank, name in
-            View.Member(
+            ClusterView.Member(
                 name: String(name), rank: rank, incarnation: UInt64(name.asciiValue ?? 0), processID: 1,
                 regionSize: 1 << 20, peer: Peer(rank)
             )
         }
-        return View(number: number, members: members, rank: members.firstIndex { $0.name == String(name) } ?? 0)
+        return ClusterView(number: number, members: members, rank: members.firstIndex { $0.name == String(name) } ?? 0)
     }
 
     private func registration(_ methods: [ActorSchema.Method] = [], level: Int = 1) -> Registration {
@@ -25,7 +25,7 @@ struct CatalogueStateTests {
     }
 
     /// A group that all members of a view host.
-    private func hosted(in view: View) -> CatalogueState {
+    private func hosted(in view: ClusterView) -> CatalogueState {
         var state = CatalogueState()
         for member in view.members { _ = state.host(registration(), on: member, in: view) }
         return state
@@ -117,7 +117,7 @@ struct CatalogueStateTests {
     }
 
     /// A group of b and c: c was being given its state, of which b alone was known to have it, and b has gone. d comes later.
-    private func searched() -> (state: CatalogueState, view: View) {
+    private func searched() -> (state: CatalogueState, view: ClusterView) {
         let first = view(1, "b", as: "b")
         var state = hosted(in: first)
         let second = view(2, "bcd", as: "b")
@@ -134,10 +134,11 @@ struct CatalogueStateTests {
     func theDeadOfAViewInWhichAGroupRestsAreToldLater() throws {
         let schema = ActorSchema(type: "Locks", methods: [], isViewAware: true)
         let registration = Registration(group: "g", schema: schema, place: place)
-        func view(_ number: UInt64, _ names: String, failed: [View.Member] = []) -> View {
+        func view(_ number: UInt64, _ names: String, failed: [ClusterView.Member] = []) -> ClusterView {
             let plain = self.view(number, names, as: "c")
-            let change = View.Change(time: Timestamp(nanoseconds: 1), joined: [], left: [], failed: failed, silent: [])
-            return View(number: number, members: plain.members, rank: plain.rank, change: change)
+            let change = ClusterView.Change(
+                time: Timestamp(nanoseconds: 1), joined: [], left: [], failed: failed, silent: [])
+            return ClusterView(number: number, members: plain.members, rank: plain.rank, change: change)
         }
         var state = CatalogueState()
         let first = view(1, "bc")

@@ -15,10 +15,10 @@ struct QuarantineBookTests {
     private mutating func note(_ event: Event, at second: Int64, hasRejoined: Bool = true) -> Int64? {
         var traits = NodeTraits()
         traits.hasRejoined = hasRejoined
-        let member = View.Member(
+        let member = ClusterView.Member(
             name: "c", rank: 2, incarnation: 3, processID: 1, traits: traits, regionSize: 0, peer: Peer(2))
         let time = Duration.seconds(second).nanoseconds
-        let change = View.Change(
+        let change = ClusterView.Change(
             time: Timestamp(nanoseconds: time), joined: event == .joins ? [member] : [], left: [], failed: [],
             silent: event == .isSilent ? [member] : [], slow: event == .isSlow ? [member] : [])
         book.note(change, countsSilence: true)

@@ -6,18 +6,18 @@ import Testing
 
 extension CatalogueState {
     /// Returns true if the members would end a view now.
-    func wantsView(in view: View) -> Bool { viewWish(in: view).isDue(in: self) }
+    func wantsView(in view: ClusterView) -> Bool { viewWish(in: view).isDue(in: self) }
 }
 
 @Suite("The view that a returning member waits for")
 struct ViewWishTests {
-    private func view(_ number: UInt64, members count: Int) -> View {
+    private func view(_ number: UInt64, members count: Int) -> ClusterView {
         let members = (0..<count).map { rank in
-            View.Member(
+            ClusterView.Member(
                 name: "node \(rank)", rank: rank, incarnation: UInt64(rank + 1), processID: 1, regionSize: 1 << 20,
                 peer: Peer(rank))
         }
-        return View(number: number, members: members, rank: 0)
+        return ClusterView(number: number, members: members, rank: 0)
     }
 
     private func registration(_ group: GroupID, atLeast least: Int) -> Registration {
@@ -28,7 +28,7 @@ struct ViewWishTests {
     }
 
     /// Returns a cluster in which two members run two groups, and a third member has hosted only the first group.
-    private func halfReturned(atLeast least: Int = 1) -> (CatalogueState, View) {
+    private func halfReturned(atLeast least: Int = 1) -> (CatalogueState, ClusterView) {
         var state = CatalogueState()
         let before = view(1, members: 2)
         for member in before.members {

@@ -2,7 +2,7 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(RawGroups) @testable import Lockstep
 @testable import LockstepEngine
 
 @Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))

@@ -2,7 +2,7 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@testable import Lockstep
+@_spi(RawGroups) @testable import Lockstep
 @testable import LockstepControl
 @testable import LockstepEngine
 

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(RawGroups) import Lockstep
 import LockstepTesting
 import Testing
 

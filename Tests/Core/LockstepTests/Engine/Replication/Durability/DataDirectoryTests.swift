@@ -123,7 +123,7 @@ struct DataDirectoryTests {
             let disk = HangingDisk(real: LocalDisk(cluster.directory(of: "a")))
             defer { disk.gate.signal() }
             let node = try await NodeLog.open(disk, for: configuration, logger: cluster.lines.logger)
-            let log = try GroupLog("diary", Diary.schema, build: 0, SnapshotPolicy(), in: node) { _ in }
+            let log = try GroupLog("diary", Diary.schema, build: 0, GroupOptions.SnapshotPolicy(), in: node) { _ in }
             node["diary"] = log
             log.beginSession {}.isBehind = true
             try node.start()
@@ -143,10 +143,11 @@ struct DataDirectoryTests {
     @Test(
         "Snapshots are kept by count, size or age",
         arguments: [
-            (SnapshotPolicy.Retention.snapshots(2), [2, 3]), (.bytes(1), [3]), (.age(.nanoseconds(1)), [2, 3]),
+            (GroupOptions.SnapshotPolicy.Retention.snapshots(2), [2, 3]), (.bytes(1), [3]),
+            (.age(.nanoseconds(1)), [2, 3]),
             (.everything, [0, 1, 2, 3]),
-        ] as [(SnapshotPolicy.Retention, [UInt64])])
-    func retention(_ retention: SnapshotPolicy.Retention, kept: [UInt64]) async throws {
+        ] as [(GroupOptions.SnapshotPolicy.Retention, [UInt64])])
+    func retention(_ retention: GroupOptions.SnapshotPolicy.Retention, kept: [UInt64]) async throws {
         var options = DurableCluster.options
         options.snapshots.retention = retention
         try await DurableCluster.with { cluster in

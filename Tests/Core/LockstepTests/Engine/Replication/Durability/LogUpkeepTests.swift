@@ -10,7 +10,7 @@ import Testing
 
 @Suite("The upkeep of a data directory", .timeLimit(.minutes(2)))
 struct LogUpkeepTests {
-    private func options(keeping retention: SnapshotPolicy.Retention) -> GroupOptions {
+    private func options(keeping retention: GroupOptions.SnapshotPolicy.Retention) -> GroupOptions {
         var options = DurableCluster.options
         options.snapshots.retention = retention
         return options
@@ -85,9 +85,10 @@ struct LogUpkeepTests {
     @Test(
         "A member with an empty directory receives the history that its retention asks for",
         arguments: [
-            (SnapshotPolicy.Retention.everything, [0, 5, 10, 15]), (.snapshots(2), [10, 15]), (.bytes(1), [15]),
+            (GroupOptions.SnapshotPolicy.Retention.everything, [0, 5, 10, 15]), (.snapshots(2), [10, 15]),
+            (.bytes(1), [15]),
         ])
-    func newMember(retention: SnapshotPolicy.Retention, versions: [UInt64]) async throws {
+    func newMember(retention: GroupOptions.SnapshotPolicy.Retention, versions: [UInt64]) async throws {
         try await DurableCluster.with { cluster in
             try await makeHistory(cluster.startDiary(on: "abc", options: options(keeping: .everything)))
             await cluster.crash("c")

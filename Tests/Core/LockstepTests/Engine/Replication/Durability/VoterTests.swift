@@ -298,7 +298,7 @@ struct VoterTests {
             }
             try await hostDiary(on: nodes)[0].add(0)
             let address = StatusAddress(cluster: cluster.name, node: "a")
-            let problems = try await NodeLog.read(within: .seconds(60)) { try NodeProblem.all(at: address) }
+            let problems = try await NodeLog.read(within: .seconds(60)) { try NodeReport.Problem.all(at: address) }
             #expect(
                 problems.map(\.text).filter { $0.contains("is no seed") } == [
                     "The member \"b\" votes, and its address \(addresses[1]) is no seed."

@@ -37,7 +37,7 @@ struct StateExchangeTests {
     }
 
     private let sources = [2, 3].map { number in
-        View.Member(
+        ClusterView.Member(
             name: "\(number)", rank: number, incarnation: UInt64(number), processID: 1, regionSize: 4096,
             peer: Peer(number))
     }

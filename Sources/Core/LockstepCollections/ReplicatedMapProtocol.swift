@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepBase
 
 /// The operations that ``ReplicatedMap`` and ``ReplicatedSortedMap`` share with `Dictionary`.
 public protocol ReplicatedMapProtocol<Key, Value>: StateCollection, ExpressibleByDictionaryLiteral,

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Lockstep
+import LockstepBase
 
 /// A key as a ``KeyedTree`` stores it.
 @usableFromInline

@@ -154,7 +154,7 @@ struct DeltaTests {
         try Data(key.text.utf8).write(to: URL(filePath: "\(folder.path)/key"))
         chmod("\(folder.path)/key", 0o600)
         var options = GroupOptions(durability: .everyMember)
-        options.signing = HistorySigning(keyFile: "\(folder.path)/key")
+        options.signing = GroupOptions.HistorySigning(keyFile: "\(folder.path)/key")
         options.snapshots.retention = .everything
         try await withTestCluster(of: 3, durable: true) { cluster in
             let warehouse = try await host(in: cluster, deltas: 2, options: options)

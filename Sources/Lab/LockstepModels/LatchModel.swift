@@ -1,7 +1,9 @@
+import LockstepTesting
+
 /// The model of a countdown latch, which opens when its count reaches zero.
-public struct LatchModel: SequentialModel {
+package struct LatchModel: SequentialModel {
     /// An operation on the latch.
-    public enum Input: Hashable, Sendable {
+    package enum Input: Hashable, Sendable {
         /// Returns the remaining count.
         case countDown
         /// Returns once the latch is open, with any value.
@@ -9,13 +11,13 @@ public struct LatchModel: SequentialModel {
     }
 
     /// The latch's initial count.
-    public let initial: Int
+    package let initial: Int
 
     /// Makes the model of a latch that opens after `count` countdowns.
-    public init(count: Int) { initial = count }
+    package init(count: Int) { initial = count }
 
     /// Refuses a count other than the previous one minus one, and a wait that returns before the latch is open.
-    public func step(_ left: Int, _ input: Input, _ output: Int?) -> Int? {
+    package func step(_ left: Int, _ input: Input, _ output: Int?) -> Int? {
         switch input {
         case .countDown:
             let next = max(0, left - 1)

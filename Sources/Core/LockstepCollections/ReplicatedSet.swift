@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Lockstep
+import LockstepBase
 
 /// A set for large replicated state. Snapshots, audits and state transfers never make an update copy it whole.
 ///
@@ -124,12 +124,15 @@ extension ReplicatedSet: StateCollection {
     public static var shape: StateCollectionShape { .set(Element.self) }
 
     /// A hash of all elements, which is the same in every process for equal sets.
+    @_documentation(visibility: internal)
     @inlinable public var digest: UInt64 { entries.digest }
 
     /// The present point in the set's history.
+    @_documentation(visibility: internal)
     public var revision: ReplicatedRevision { entries.tree.revision }
 
     /// Returns the elements that were in the set at a revision too; nil if the set does not descend from it.
+    @_documentation(visibility: internal)
     public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
         entries.unchangedRuns(since: revision)
     }

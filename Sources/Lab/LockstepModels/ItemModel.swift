@@ -1,26 +1,28 @@
+import LockstepTesting
+
 /// The model of a work queue, checked item by item. An item is added once, is given to one consumer at a time, and
 /// comes back unless it is done.
 ///
 /// ```swift
 /// try checkLinearizability(of: operations, against: ItemModel(), partitionedBy: \.item)
 /// ```
-public struct ItemModel: SequentialModel {
+package struct ItemModel: SequentialModel {
     /// An operation on one item.
-    public struct Input: Hashable, Sendable {
+    package struct Input: Hashable, Sendable {
         /// The item's identifier.
-        public let item: UInt64
+        package let item: UInt64
         /// The action on the item.
-        public let action: Action
+        package let action: Action
 
         /// Makes an input.
-        public init(_ action: Action, _ item: UInt64) {
+        package init(_ action: Action, _ item: UInt64) {
             self.action = action
             self.item = item
         }
     }
 
     /// An action on an item. Clients are identified by number.
-    public enum Action: Hashable, Sendable {
+    package enum Action: Hashable, Sendable {
         case add
         /// Returns when the client is given the item.
         case take(Int)
@@ -33,20 +35,20 @@ public struct ItemModel: SequentialModel {
     }
 
     /// The state of an item.
-    public enum State: Hashable, Sendable {
+    package enum State: Hashable, Sendable {
         case unknown, waiting, done
         case taken(Int)
     }
 
     /// The initial state: the item has not been added.
-    public let initial = State.unknown
+    package let initial = State.unknown
 
     /// Makes the model.
-    public init() {}
+    package init() {}
 
     /// Refuses taking an item that was not added, is already taken, or is done. Also refuses missing an item that was
     /// added and is not done.
-    public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
+    package func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         switch input.action {
         case .add: state == .unknown ? .waiting : nil
         case .take(let client): state == .waiting ? .taken(client) : nil

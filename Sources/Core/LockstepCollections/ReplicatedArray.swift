@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepBase
 
 /// An array for large replicated state that is cheap at both ends, for logs and queues. Snapshots, audits and state transfers
 /// never make an update copy it whole.
@@ -140,12 +140,15 @@ extension ReplicatedArray: StateCollection {
     public static var shape: StateCollectionShape { .array(Element.self) }
 
     /// A hash of all elements and their order, which is the same in every process for equal arrays.
+    @_documentation(visibility: internal)
     @inlinable public var digest: UInt64 { sum }
 
     /// The present point in the array's history.
+    @_documentation(visibility: internal)
     public var revision: ReplicatedRevision { tree.revision }
 
     /// Returns the elements that have not changed since a revision; nil if the array does not descend from it.
+    @_documentation(visibility: internal)
     public func unchangedRuns(since earlier: ReplicatedRevision) -> [UnchangedRun]? {
         tree.unchangedRuns(since: earlier)?.map {
             UnchangedRun($0, formerOffset: $0.lowerBound + revision.front - earlier.front)

@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepBase
 
 /// A dictionary for large replicated state whose entries are sorted by key. It finds ranges of keys, and entries by their rank.
 ///
@@ -41,12 +41,15 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
     public mutating func removeValue(forKey key: Key) -> Value? { entries.remove(SortedKey(key))?.value }
 
     /// A hash of all entries, which is the same in every process for equal maps.
+    @_documentation(visibility: internal)
     @inlinable public var digest: UInt64 { entries.digest }
 
     /// The present point in the map's history.
+    @_documentation(visibility: internal)
     public var revision: ReplicatedRevision { entries.tree.revision }
 
     /// Returns the entries that have not changed since a revision; nil if the map does not descend from it.
+    @_documentation(visibility: internal)
     public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
         entries.unchangedRuns(since: revision)
     }

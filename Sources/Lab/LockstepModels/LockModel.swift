@@ -1,11 +1,13 @@
+import LockstepTesting
+
 /// The model of a lock or an election: one client holds it at a time, and its tokens grow.
 ///
 /// ```swift
 /// try checkLinearizability(of: history.operations, against: LockModel())
 /// ```
-public struct LockModel: SequentialModel {
+package struct LockModel: SequentialModel {
     /// An operation of a client, identified by number. Acquiring returns the token; releasing may return any value.
-    public enum Input: Hashable, Sendable {
+    package enum Input: Hashable, Sendable {
         /// Returns when the client has the lock.
         case acquire(Int)
         /// Does nothing unless the client holds the lock.
@@ -13,19 +15,19 @@ public struct LockModel: SequentialModel {
     }
 
     /// The holder of the lock, and the last token issued.
-    public struct State: Hashable, Sendable {
+    package struct State: Hashable, Sendable {
         var holder: Int?
         var token: UInt64 = 0
     }
 
     /// The initial state: the lock is free.
-    public let initial = State()
+    package let initial = State()
 
     /// Makes the model.
-    public init() {}
+    package init() {}
 
     /// Refuses a token that does not grow, and one that is issued while the lock is held.
-    public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
+    package func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         switch input {
         case .acquire(let client):
             guard state.holder == nil else { return nil }

@@ -1,7 +1,7 @@
 import LockstepFabric
 
 /// The agreed list of members of a cluster. Every member sees the same views, in the same order.
-public struct View: Sendable, Hashable, CustomStringConvertible {
+public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
     /// 1 for the first view; each next one is greater.
     public let number: UInt64
     /// The members in rank order.

@@ -1,11 +1,13 @@
+import LockstepTesting
+
 /// The model of registers and shared maps: each key has a value whose version grows.
 ///
 /// ```swift
 /// try checkLinearizability(of: operations, against: VersionedModel(), partitionedBy: \.key)
 /// ```
-public struct VersionedModel: SequentialModel {
+package struct VersionedModel: SequentialModel {
     /// An operation on the value of a key.
-    public enum Input: Hashable, Sendable {
+    package enum Input: Hashable, Sendable {
         /// Returns the value and its version.
         case get(String)
         /// Puts a value, identified by a unique number other than 0. Nothing is put if the current version differs from
@@ -13,7 +15,7 @@ public struct VersionedModel: SequentialModel {
         case put(String, UInt64, replacing: UInt64?)
 
         /// The key of the value.
-        public var key: String {
+        package var key: String {
             switch self {
             case .get(let key), .put(let key, _, _): key
             }
@@ -21,35 +23,35 @@ public struct VersionedModel: SequentialModel {
     }
 
     /// The result of an operation: the value read, 0 for none; or the version that was put, nil if none was.
-    public struct Output: Sendable {
+    package struct Output: Sendable {
         /// The number of the value, 0 for none.
-        public let value: UInt64
+        package let value: UInt64
         /// The value's version; nil for a put that did not take effect.
-        public let version: UInt64?
+        package let version: UInt64?
 
         /// Makes an output.
-        public init(value: UInt64, version: UInt64?) {
+        package init(value: UInt64, version: UInt64?) {
             self.value = value
             self.version = version
         }
     }
 
     /// The value of a key.
-    public struct State: Hashable, Sendable {
+    package struct State: Hashable, Sendable {
         var value: UInt64 = 0
         /// The version; nil if no operation has returned it.
         var version: UInt64? = 0
     }
 
     /// The initial state: the key has no value.
-    public let initial = State()
+    package let initial = State()
 
     /// Makes the model.
-    public init() {}
+    package init() {}
 
     /// Refuses a value that is not the last one, a version that does not grow, and a put that replaces another version
     /// than the one it names.
-    public func step(_ state: State, _ input: Input, _ output: Output?) -> State? {
+    package func step(_ state: State, _ input: Input, _ output: Output?) -> State? {
         switch input {
         case .get:
             guard let output else { return state }

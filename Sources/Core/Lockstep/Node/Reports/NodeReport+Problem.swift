@@ -1,41 +1,43 @@
-/// A fault that a running node has found, with the next step. The page and `lockstep doctor --cluster` show it.
-public struct NodeProblem: Sendable, Hashable, Codable {
-    /// The urgency of a problem: with a `failure` some calls cannot succeed, and with a `warning` they still do.
-    public enum Severity: String, Sendable, Codable { case warning, failure }
+extension NodeReport {
+    /// A fault that a running node has found, with the next step. The page and `lockstep doctor --cluster` show it.
+    public struct Problem: Sendable, Hashable, Codable {
+        /// The urgency of a problem: with a `failure` some calls cannot succeed, and with a `warning` they still do.
+        public enum Severity: String, Sendable, Codable { case warning, failure }
 
-    /// The part of the system that a problem concerns.
-    public enum Topic: String, Sendable, Codable, CaseIterable {
-        case node, member, group, poller, disk, quota, clock, resource, mirror
-    }
+        /// The part of the system that a problem concerns.
+        public enum Topic: String, Sendable, Codable, CaseIterable {
+            case node, member, group, poller, disk, quota, clock, resource, mirror
+        }
 
-    /// The urgency of the problem.
-    public let severity: Severity
-    /// The part of the system that the problem concerns.
-    public let topic: Topic
-    /// The fault, as a sentence.
-    public let text: String
-    /// The next step for an operator, as a sentence.
-    public let advice: String
+        /// The urgency of the problem.
+        public let severity: Severity
+        /// The part of the system that the problem concerns.
+        public let topic: Topic
+        /// The fault, as a sentence.
+        public let text: String
+        /// The next step for an operator, as a sentence.
+        public let advice: String
 
-    /// The next step for a node that is in quarantine, or has failed its probation.
-    package static let keptOutAdvice = """
-        Check the disk, the network and the processor quota of that node. It returns by itself, and a restart does not shorten the \
-        wait: see docs/operating/slow-members.md.
-        """
+        /// The next step for a node that is in quarantine, or has failed its probation.
+        package static let keptOutAdvice = """
+            Check the disk, the network and the processor quota of that node. It returns by itself, and a restart does not shorten the \
+            wait: see docs/operating/slow-members.md.
+            """
 
-    /// Asks a node of this host and user; it blocks until there is an answer.
-    package static func all(at address: StatusAddress) throws(LockstepError) -> [NodeProblem] {
-        do {
-            return try WireReader.value(in: StatusMessage.ask(at: address.problems))
-        } catch {
-            throw StatusMessage.noAnswer(of: address, error)
+        /// Asks a node of this host and user; it blocks until there is an answer.
+        package static func all(at address: StatusAddress) throws(LockstepError) -> [Problem] {
+            do {
+                return try WireReader.value(in: StatusMessage.ask(at: address.problems))
+            } catch {
+                throw StatusMessage.noAnswer(of: address, error)
+            }
         }
     }
 }
 
 /// Derives the problems of a node from a report, and from the growth of its counters since an earlier one.
 struct Diagnosis {
-    private(set) var problems: [NodeProblem] = []
+    private(set) var problems: [NodeReport.Problem] = []
 
     init(_ report: NodeReport, since earlier: NodeReport?) {
         checkSilence(report)
@@ -49,11 +51,11 @@ struct Diagnosis {
     }
 
     private mutating func add(
-        _ severity: NodeProblem.Severity, _ topic: NodeProblem.Topic, _ text: String, _ advice: String
+        _ severity: NodeReport.Problem.Severity, _ topic: NodeReport.Problem.Topic, _ text: String, _ advice: String
     ) {
         // One cause often affects all groups.
         guard problems.count(where: { $0.topic == topic && $0.severity == severity }) < 10 else { return }
-        problems.append(NodeProblem(severity: severity, topic: topic, text: text, advice: advice))
+        problems.append(NodeReport.Problem(severity: severity, topic: topic, text: text, advice: advice))
     }
 
     private func text(_ seconds: Double) -> String {
@@ -78,7 +80,7 @@ struct Diagnosis {
 
     private mutating func checkNode(_ report: NodeReport) {
         if let obstacle = report.obstacle, report.isKeptOut {
-            add(.failure, .node, obstacle, NodeProblem.keptOutAdvice)
+            add(.failure, .node, obstacle, NodeReport.Problem.keptOutAdvice)
         } else if let obstacle = report.obstacle {
             add(
                 .failure, .node, obstacle,
@@ -110,7 +112,7 @@ struct Diagnosis {
         for clock in report.wrongClocks { add(.warning, .clock, clock.text, WrongClock.advice) }
     }
 
-    private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport, at time: Int64) {
+    private mutating func check(_ group: NodeReport.Group, on poller: NodeReport.PollerReport, at time: Int64) {
         if let divergence = group.replica.divergence {
             add(
                 divergence.isRepaired ? .warning : .failure, .group, "In the group \"\(group.name)\", \(divergence).",
@@ -139,7 +141,7 @@ struct Diagnosis {
             add(
                 .warning, .member,
                 "The node \"\(quarantine.node)\" was left out as \(quarantine.reason.rawValue), and \(wait).",
-                "Start that node if it is down. \(NodeProblem.keptOutAdvice)")
+                "Start that node if it is down. \(NodeReport.Problem.keptOutAdvice)")
         }
         for name in report.slowMembers {
             add(
@@ -177,13 +179,13 @@ struct Diagnosis {
                     advice)
             }
         }
-        let shortDelay = text(GroupReport.shortDelay / .seconds(1))
+        let shortDelay = text(NodeReport.Group.shortDelay / .seconds(1))
         for name in report.oftenLate where !named.contains(name) {
             add(.warning, .member, "The member \"\(name)\" keeps delaying updates by \(shortDelay) or more.", advice)
         }
     }
 
-    private mutating func check(_ mirror: MirrorStatus) {
+    private mutating func check(_ mirror: NodeStatus.Mirror) {
         if mirror.lagSeconds >= 10 {
             add(
                 .warning, .mirror,

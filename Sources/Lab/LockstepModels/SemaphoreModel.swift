@@ -1,8 +1,10 @@
+import LockstepTesting
+
 /// The model of a semaphore: clients acquire and release permits, and tokens never decrease. It also models a
 /// read-write lock, where a writer takes all permits.
-public struct SemaphoreModel: SequentialModel {
+package struct SemaphoreModel: SequentialModel {
     /// An operation of a client, identified by number. Acquiring returns the token; releasing may return any value.
-    public enum Input: Hashable, Sendable {
+    package enum Input: Hashable, Sendable {
         /// Returns when the client has the given number of permits.
         case acquire(Int, permits: Int)
         /// Releases all of the client's permits.
@@ -10,21 +12,21 @@ public struct SemaphoreModel: SequentialModel {
     }
 
     /// The number of permits that each client holds, and the last token issued.
-    public struct State: Hashable, Sendable {
+    package struct State: Hashable, Sendable {
         var permits: [Int: Int] = [:]
         var token: UInt64 = 0
     }
 
     /// The initial state: all permits are free.
-    public let initial = State()
+    package let initial = State()
     private let permits: Int
 
     /// Makes the model of the given number of permits.
-    public init(permits: Int) { self.permits = permits }
+    package init(permits: Int) { self.permits = permits }
 
     /// Refuses more permits than are free, and a token that is smaller than an earlier one. A client that takes all
     /// permits must get a new token.
-    public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
+    package func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         var state = state
         switch input {
         case .acquire(let client, let wanted):

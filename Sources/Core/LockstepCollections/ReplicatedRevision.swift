@@ -2,6 +2,7 @@ import Synchronization
 
 /// A point in the history of one replicated collection in this process. A snapshot keeps it, so that the next snapshot can write
 /// only the elements that have changed. It keeps no element in memory.
+@_documentation(visibility: internal)
 public struct ReplicatedRevision: Sendable {
     /// A history without branches. Of two copies of a collection, the first that changes continues the lineage, and the other
     /// begins a new one.
