@@ -352,7 +352,7 @@ extension Node {
     }
 
     /// The lock of a name: see ``Coordination/lock(_:)``.
-    public func lock(_ name: String) async throws -> Lock { try await coordination().lock(name) }
+    public func lock(_ name: String) async throws -> Coordination.Lock { try await coordination().lock(name) }
 }
 
 extension Client {

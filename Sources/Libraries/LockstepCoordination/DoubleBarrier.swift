@@ -22,7 +22,7 @@ public struct DoubleBarrier: Sendable {
     /// Waits until all parties have arrived, runs `body`, and waits until all have finished.
     ///
     /// A party that dies before all have arrived frees its place; one that dies later, throws or is cancelled is no
-    /// longer awaited. The closure is cancelled like that of ``Lock/withLock(timeout:_:)``.
+    /// longer awaited. The closure is cancelled like that of ``Coordination/Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for the others to come; nil for ever.
     /// - Throws: As ``Barrier/wait(timeout:)``; `LockstepError.Code.full` if all parties are inside already; or

@@ -50,7 +50,7 @@ public struct Election: Sendable {
     /// Waits to be elected, in the order of the candidates, and runs a closure as leader for one term.
     ///
     /// The closure is cancelled when the office is lost, no later than another candidate may hold it. When the closure
-    /// ends, the office is free. See ``Lock/withLock(timeout:_:)``.
+    /// ends, the office is free. See ``Coordination/Lock/withLock(timeout:_:)``.
     ///
     /// - Parameters:
     ///   - candidate: The name under which other processes see this leader.

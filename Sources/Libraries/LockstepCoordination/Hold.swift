@@ -1,6 +1,6 @@
 /// A hold on a shared resource, which lasts until it is released.
 ///
-/// The scoped forms, such as ``Lock/withLock(timeout:_:)``, release by themselves, and are cancelled when the turn is
+/// The scoped forms, such as ``Coordination/Lock/withLock(timeout:_:)``, release by themselves, and are cancelled when the turn is
 /// lost. With a `Hold`, only the ``token`` reveals the loss, and dropping the value does not release the turn.
 public struct Hold: Sendable {
     /// The token that fences the holder's changes outside the cluster.

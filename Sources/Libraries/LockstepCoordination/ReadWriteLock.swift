@@ -12,14 +12,14 @@ public struct ReadWriteLock: Sendable {
         gate = SharedGate(coordination: coordination, key: "readWriteLock/\(name)", capacity: Self.readersMax)
     }
 
-    /// Waits until no writer holds the lock, and runs `body` as a reader. See ``Lock/withLock(timeout:_:)``.
+    /// Waits until no writer holds the lock, and runs `body` as a reader. See ``Coordination/Lock/withLock(timeout:_:)``.
     public nonisolated(nonsending) func withReadLock<Value>(
         timeout: Duration? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: 1, isExclusive: true, within: timeout, body)
     }
 
-    /// Waits until the lock is free, and runs `body` as its writer. See ``Lock/withLock(timeout:_:)``.
+    /// Waits until the lock is free, and runs `body` as its writer. See ``Coordination/Lock/withLock(timeout:_:)``.
     ///
     /// A task cannot upgrade a read lock to a write lock: it must release the read lock first.
     public nonisolated(nonsending) func withWriteLock<Value>(

@@ -130,7 +130,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 
     /// Waits for the next item and processes it. The item has left the queue when this returns.
     ///
-    /// The closure is cancelled as that of ``Lock/withLock(timeout:_:)``.
+    /// The closure is cancelled as that of ``Coordination/Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for an item; nil for ever.
     /// - Throws: `LockstepError.Code.timedOut`; `LockstepError.Code.lost` if others may have been given the

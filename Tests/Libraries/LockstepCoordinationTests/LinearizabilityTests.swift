@@ -57,7 +57,8 @@ struct HistoryTests {
         try checkLinearizability(of: history.operations, against: LockModel())
     }
 
-    private func lockHold(_ lock: Lock, _ client: Int, _ history: History<LockModel>) async throws -> Hold {
+    private func lockHold(_ lock: Coordination.Lock, _ client: Int, _ history: History<LockModel>) async throws -> Hold
+    {
         let hold = Shared<Hold?>(nil)
         try await history.record(.acquire(client)) {
             let acquired = try await lock.acquire()

@@ -11,7 +11,7 @@ final class FleetShares: FleetActivity {
     private let coordination: Coordination
     private let jobs: WorkQueue<UInt64>
     private let values: SharedMap<UInt64>
-    private let news: Topic<UInt64>
+    private let news: Coordination.Topic<UInt64>
     private let isOver = Atomic<Bool>(false)
     private let clientsEver = Atomic<UInt64>(0)
     /// The value that ends the listeners.
