@@ -270,6 +270,10 @@ struct ClientTests {
             return
         }
         #expect(code == LockstepError.Code.sessionExpired.description)
+        guard case .refusal(_, code, _) = try await ghost.ask(.keep("ledger", ghost.key)) else {
+            Issue.record("a keep-alive was not refused as the update was")
+            return
+        }
         #expect(try await ledgers[0].lines().isEmpty)
         try await expectEqualCopies(ledgers)
         await leave(nodes)

@@ -24,6 +24,8 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Returns the directory through which references are called; nil if its node or client is gone.
     let directory: @Sendable () -> (any ReferenceDirectory)?
+    /// The group of the replica; an empty name in a system without a replica.
+    package let group: GroupID
     /// The types of the references in the schema of the replica.
     let referencedTypes: [Any.Type]
     /// The scope in which the replica runs; nil if its schema has no references.
@@ -84,8 +86,9 @@ public final class LockstepSystem: DistributedActorSystem {
         self.dedicatedThread = dedicatedThread
         self.hosting = Mutex(hosting)
         isOfReplica = hosting != nil
+        group = hosting ?? GroupID("")
         let view = registry.view
-        let context = UpdateContext(view: view, group: hosting ?? GroupID(""))
+        let context = UpdateContext(view: view, group: group)
         running = ThreadBound(Running(context: context, replicas: view.members, place: view.rank))
     }
 
@@ -100,6 +103,7 @@ public final class LockstepSystem: DistributedActorSystem {
         changes = nil
         hosting = Mutex(nil)
         isOfReplica = false
+        group = GroupID("")
         running = nil
     }
 
@@ -397,9 +401,6 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     // MARK: - DistributedActorSystem
-
-    /// The group of the replica.
-    package var group: GroupID { running.value.context.group }
 
     /// Gives the instance that is about to be made the name of its sharded actor as its ID, so that `self` refers to all shards.
     package func nameInstance(_ name: GroupID) { hosting.withLock { if $0 != nil { $0 = name } } }
