@@ -1,6 +1,7 @@
 import Foundation
-import LockstepShards
 import Testing
+
+@testable import LockstepShards
 
 @Suite("UUID, Date and Decimal as keys")
 struct FoundationKeyTests {
@@ -10,11 +11,14 @@ struct FoundationKeyTests {
         let text = id.uuidString.lowercased()
         #expect(id.keyBytes == text.keyBytes)
         #expect(try id.keyPosition == text.keyPosition)
+        let erased: any ShardKey = id
+        let keys = [NamedKeys().adding(id), NamedKeys().adding([id]), NamedKeys().adding(erased)]
+        #expect(keys.allSatisfy { $0.sorted == [id.keyPosition.rawValue] })
     }
 
     @Test("Equal decimals are one key, and so are equal dates")
     func equalKeys() throws {
-        let zeros = [0, try #require(Decimal(string: "0.00"))]
+        let zeros: [Decimal] = [0, try #require(Decimal(string: "0.00"))]
         #expect(ReplicatedSet(zeros).count == 1)
         #expect(try zeros[0].keyPosition == zeros[1].keyPosition)
         var visits = KeyedMap<Date, Int>()

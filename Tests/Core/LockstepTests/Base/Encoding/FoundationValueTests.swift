@@ -49,7 +49,7 @@ struct FoundationValueTests {
 
     @Test("Equal values have equal bytes")
     func areCanonical() throws {
-        let zeros = [0, try #require(Decimal(string: "0.00")), 1.5 - 1.5]
+        let zeros: [Decimal] = [0, try #require(Decimal(string: "0.00")), 1.5 - 1.5]
         #expect(Set(try zeros.map { try WireWriter.bytes(of: $0) }).count == 1)
         let long = try read(Decimal.self, from: DecimalFields(exponent: -2, mantissa: [500, 9, 0, 0, 0, 0, 0, 0]))
         #expect(try WireWriter.bytes(of: long) == WireWriter.bytes(of: Decimal(5)))
