@@ -110,6 +110,8 @@ extension Node {
     func connectClient() async throws -> Client {
         var client = ClientConfiguration(cluster: configuration.cluster)
         client.key = configuration.key
+        client.seeds = configuration.seeds
+        client.security = .plaintext
         return try await Client.connect(client)
     }
 }
@@ -261,7 +263,7 @@ struct ReferenceTests {
             let node = try cluster["a"]
             try await node.hostTally("one")
             let system = isClient ? try await node.connectClient().actorSystem : node.actorSystem
-            let stub = try $Tallying.resolve(id: "one", using: system)
+            let stub: any Tallying = try $Tallying.resolve(id: "one", using: system)
             let wrong = try $WrongTallying.resolve(id: "one", using: system)
             #expect(try await stub.add(2) == 2)
             await expectError(.schemaMismatch, naming: "\"one\"", "WrongTallying", "UInt8") {
