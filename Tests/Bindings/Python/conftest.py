@@ -26,7 +26,7 @@ class Processes(harness.Processes):
         return self.start([sys.executable, "-u", "-c", textwrap.dedent(source), *map(str, arguments)], **variables)
 
     def gallery(self, cluster):
-        """Starts three members with the actors `Gallery` and `Tills`. Clients call the first one first."""
+        """Starts three members with the actors of GalleryMember.swift. Clients call the first one first."""
         lab = shutil.which("lockstep-lab") or binary("lockstep-lab")
         settings = {"LOCKSTEP_CLUSTER": cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_FAILURE_TIMEOUT": "2s"}
         members = [self.start([lab, "perf", "gallery-member"], LOCKSTEP_NAME=name, **settings) for name in "abc"]

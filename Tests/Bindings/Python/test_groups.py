@@ -108,6 +108,29 @@ def test_calls_by_key_reach_their_shards(client, actors, name):
         tills.balance("nobody")
 
 
+def test_a_subscript_calls_the_actor_of_a_key(client, actors):
+    tickets = client.group(actors.Ticket)
+    ids = [uuid.uuid4() for _ in range(20)]
+    assert [tickets[id].add(number) for number, id in enumerate(ids)] == list(range(20))
+    assert [tickets.within(20)[id].total(other=ids[1]) for id in ids] == list(range(1, 21))
+    assert client.group(actors.Visitor)["Zoë"].greet(key="Hello") == "Hello, Zoë"
+    lockers = client.group(actors.Locker)
+    assert [lockers[number].equals(lockers[-7].itself()) for number in (-7, 7)] == [True, False]
+    with pytest.raises(TypeError, match="the key"):
+        tickets[7].add(1)
+    with pytest.raises(TypeError):
+        iter(lockers)
+
+
+def test_a_subscript_works_with_asyncio(cluster, actors):
+    async def add():
+        async with await lockstep.connect_async(cluster) as client:
+            ticket = (await client.group(actors.AsyncTicket))[uuid.uuid4()]
+            return await asyncio.gather(*(ticket.add(1) for _ in range(5)))
+
+    assert sorted(asyncio.run(add())) == [1, 2, 3, 4, 5]
+
+
 def test_a_shard_can_be_watched(client, actors, name):
     tills = client.group(actors.Tills)
     watches, seen = [tills.changes(shard=shard) for shard in range(4)], []

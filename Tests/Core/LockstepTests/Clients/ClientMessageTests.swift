@@ -28,6 +28,7 @@ let clientMessages: [ClientMessage] = [
     .request(4, .watch("bank", clientKey, after: ChangeCursor(version: 8, index: 2))),
     .unwatch(clientKey),
     .request(5, .keep("bank", clientKey)),
+    .request(5, .schema("bank")),
     .request(5, .outcome("bank", of: CallID(.client(clientKey, sequence: 9)))),
     .request(5, .outcome("bank", of: CallID(view: 3, rank: 1, number: 9))),
     .request(6, .close("bank", clientKey)),

@@ -18,6 +18,9 @@ struct GalleryMember: AsyncParsableCommand {
         let node = try await Node.join(NodeSettings().configuration())
         let gallery = try await node.host("gallery") { Gallery(actorSystem: $0) }
         _ = try await node.host("tills", shards: 4) { Tills(actorSystem: $0) }
+        _ = try await node.host("tickets", shards: 2) { Ticket(actorSystem: $0) }
+        _ = try await node.host("visitors", shards: 1) { Visitor(actorSystem: $0) }
+        _ = try await node.host("lockers", shards: 1) { Locker(actorSystem: $0) }
         _ = try await (node.coordination(), node.collectives(), gallery.total())
         Terminal.writeLine("ready")
         try await node.run()
@@ -132,4 +135,29 @@ distributed actor Tills {
     }
 
     @Query distributed func total() -> Int { cash.reduce(0) { $0 + $1.value } }
+}
+
+@Replicated(key: UUID.self)
+distributed actor Ticket {
+    private var rides = 0
+
+    distributed func add(_ count: Int) -> Int {
+        rides += count
+        return rides
+    }
+
+    @Keyed(by: "other") @Query
+    distributed func total(with other: UUID) -> Int { rides + withActor(other) { $0.rides } }
+}
+
+@Replicated(key: String.self)
+distributed actor Visitor {
+    @Query distributed func greet(_ key: String) -> String { "\(key), \(self.key)" }
+}
+
+@Replicated(key: Int.self)
+distributed actor Locker {
+    @Query distributed func itself() -> Locker { reference }
+
+    @Query distributed func equals(_ other: Locker) -> Bool { other == reference }
 }
