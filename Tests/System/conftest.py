@@ -17,6 +17,7 @@ NUMBERS = {
     "shards": (int, "the shards of a store under faults, or beside Valkey"),
     "commands": (int, "the number of random commands beside Valkey"),
     "keys": (int, "the keys of the largest mirrored store"),
+    "carts": (int, "the carts with which the shop begins"),
 }
 SWITCHES = {
     "screenshots": "also write docs/operating/page-*.png",
