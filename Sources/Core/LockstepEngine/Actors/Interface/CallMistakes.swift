@@ -14,6 +14,9 @@ extension Delivery {
 
     /// Rejects the call, for a result that cannot be encoded.
     public mutating func reply<Result>(_ body: () throws -> Result) { reject(LockstepError.notCodable(Result.self)) }
+
+    /// Rejects an update, for a result that cannot be encoded.
+    public mutating func reply<Result>(in system: LockstepSystem, _ body: () throws -> Result) { reply(body) }
 }
 
 extension Group {
