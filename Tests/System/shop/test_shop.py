@@ -7,6 +7,7 @@ import json
 import random
 import shutil
 import time
+import traceback
 import uuid
 from decimal import Decimal
 
@@ -21,6 +22,7 @@ SCARCE = "scarce"
 SUPPLY = {f"item{number}": 10**9 for number in range(20)} | {SCARCE: 3}
 ITEMS = list(SUPPLY)
 PRICES = {item: Decimal(199 + 110 * number) / 100 for number, item in enumerate(ITEMS)}
+CHECKOUTS_AT_ONCE = 4
 # The limit for one step over all carts, such as loading, moving or listing them.
 STEP_SECONDS = 900
 
@@ -97,7 +99,7 @@ class Customers:
             for _ in range(count):
                 yield self.idle.popleft()
 
-    def fill(self, new=50, old=50):
+    def fill(self, new, old=0):
         """Adds pieces to new and to old carts. No call is repeated, and none may fail."""
         carts = [*self.take_idle(old), *(str(uuid.uuid4()).upper() for _ in range(new))]
         pieces = [(cart, item) for cart in carts for item in random.choices(ITEMS, k=random.choice([1, 1, 1, 3]))]
@@ -108,7 +110,7 @@ class Customers:
 
     def check_out(self):
         """Checks some carts out, and waits for their outcomes."""
-        carts = list(self.take_idle(8))
+        carts = list(self.take_idle(CHECKOUTS_AT_ONCE))
         for cart in carts:
             self.cards[cart] = random.choice(["visa", "visa", "declined"])
             self.shop.ask("POST", f"/carts/{cart}/checkout", {"card": self.cards[cart]})
@@ -119,7 +121,7 @@ class Customers:
         return self.shop.ask("GET", f"/carts/{cart}")["status"]
 
     def wait_for_checkouts(self):
-        wanted = len(self.cards) + 12
+        wanted = len(self.cards) + CHECKOUTS_AT_ONCE + 1
         until(lambda: len(self.cards) >= wanted, "the checkouts go on")
 
     def possible_statuses(self, cart):
@@ -136,6 +138,19 @@ def step(title):
     print(f"{title}: {time.monotonic() - start:.1f} s", flush=True)
 
 
+def load(action, pause):
+    """Repeats an action in a thread. Its error is printed at once, because a later failure of the test would hide that error."""
+
+    def act():
+        try:
+            action()
+        except Exception:
+            traceback.print_exc()
+            raise
+
+    return repeating(act, pause)
+
+
 def watch_a_cart(shop, customers):
     [cart] = customers.take_idle(1)
     with shop.response("a", "GET", f"/carts/{cart}/changes") as events:
@@ -147,8 +162,10 @@ def watch_a_cart(shop, customers):
 
 def run_faults(shop, customers):
     [gift_cart] = customers.take_idle(1)
-    with repeating(customers.check_out, 0):
-        with repeating(customers.fill, 0.1):
+    # The load grows with the shop, so that a debug build can run a small shop.
+    batch = max(4, len(customers.carts) // 2000)
+    with load(customers.check_out, pause=0.1):
+        with load(lambda: customers.fill(new=batch, old=batch), pause=1):
             for name in NAMES:
                 with step(f"kill {name}"):
                     customers.wait_for_checkouts()

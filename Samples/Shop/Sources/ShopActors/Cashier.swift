@@ -39,6 +39,7 @@ package struct Cashier: Sendable {
             do {
                 return try await charge(payment)
             } catch {
+                try Task.checkCancellation()
                 logger.warning("the payment provider has not answered: \(error)")
                 try await Task.sleep(for: .seconds(1))
             }
