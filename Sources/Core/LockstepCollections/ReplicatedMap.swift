@@ -94,13 +94,23 @@ extension ReplicatedMap {
     @inlinable
     package subscript(key: Key, digest digest: UInt64) -> Value? {
         get { entries[HashedKey(key, digest: digest)] }
-        _modify { yield &entries[HashedKey(key, digest: digest)] }
+        set {
+            let stored = take(key, digest: digest).key
+            put(newValue, for: stored ?? key, digest: digest, isPresent: stored != nil)
+        }
     }
 
+    /// Takes a value out of the map until ``put(_:for:digest:isPresent:)``, and returns it with the key as the map has it.
     @inlinable
-    package subscript(key: Key, digest digest: UInt64, default value: () -> Value) -> Value {
-        get { self[key, digest: digest] ?? value() }
-        _modify { yield &entries[HashedKey(key, digest: digest), default: value] }
+    package mutating func take(_ key: Key, digest: UInt64) -> (key: Key?, value: Value?) {
+        let (stored, value) = entries.take(HashedKey(key, digest: digest))
+        return (stored?.base, value)
+    }
+
+    /// Sets the value of a key after ``take(_:digest:)``; nil removes the entry.
+    @inlinable
+    package mutating func put(_ value: consuming Value?, for key: Key, digest: UInt64, isPresent: Bool) {
+        entries.put(value, for: HashedKey(key, digest: digest), isPresent: isPresent)
     }
 
     /// Adds an entry; returns false, and changes nothing, if the key is present.

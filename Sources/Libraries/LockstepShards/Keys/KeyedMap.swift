@@ -41,13 +41,11 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     @inlinable
     public subscript(key: Key) -> Value? {
         get { permitted(key, toChange: false).flatMap { entries[key, digest: $0] } }
-        _modify {
-            if let digest = permitted(key, toChange: true) {
-                yield &entries[key, digest: digest]
-            } else {
-                var unused: Value?
-                yield &unused
-            }
+        // An accessor that yields allocates its frame unless it is inlined. Accessors that yielded through each other were not.
+        @inline(__always) _modify {
+            var (place, value) = take(key)
+            defer { put(value.take(), at: place) }
+            yield &value
         }
     }
 
@@ -55,14 +53,29 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     @inlinable
     public subscript(key: Key, default value: @autoclosure () -> Value) -> Value {
         get { self[key] ?? value() }
-        _modify {
-            if let digest = permitted(key, toChange: true) {
-                yield &entries[key, digest: digest, default: value]
-            } else {
-                var unused = value()
-                yield &unused
-            }
+        @inline(__always) _modify {
+            var (place, taken) = take(key)
+            var changed = taken.take() ?? value()
+            defer { put(changed, at: place) }
+            yield &changed
         }
+    }
+
+    /// The entry of a value that has left the map for a change.
+    @usableFromInline typealias Place = (key: Key, digest: UInt64, isPresent: Bool)
+
+    /// Takes a value out of the map until ``put(_:at:)``. The place is nil if the running code may not change the key.
+    @inlinable
+    mutating func take(_ key: Key) -> (Place?, Value?) {
+        guard let digest = permitted(key, toChange: true) else { return (nil, nil) }
+        let (stored, value) = entries.take(key, digest: digest)
+        return ((stored ?? key, digest, stored != nil), value)
+    }
+
+    @inlinable
+    mutating func put(_ value: consuming Value?, at place: Place?) {
+        guard let place else { return }
+        entries.put(value, for: place.key, digest: place.digest, isPresent: place.isPresent)
     }
 
     /// Removes a key, and returns its value; nil if there was none.
