@@ -21,13 +21,15 @@ final class ClientChanges: Sendable {
     /// Records the version of an answer.
     func note(version: UInt64) { state.withLock { $0.version = max($0.version, version) } }
 
-    /// Starts with the changes after `cursor`; nil means after the version that the client knows.
+    /// Starts with the changes after `cursor`, or after the version that the client knows if `cursor` is later or nil.
     ///
     /// - Returns: False if the changes have been started before.
     func begin(after cursor: ChangeCursor?) -> Bool {
         state.withLock { state in
             guard state.last == nil else { return false }
-            let start = cursor ?? .end(of: state.version)
+            // All readers share the feed, so it never starts at a version that the group may not have.
+            let known = ChangeCursor.end(of: state.version)
+            let start = min(cursor ?? known, known)
             state.last = start
             feed.lack(upTo: start)
             return true

@@ -164,4 +164,10 @@ final class ClientChannel: ClientCalling {
         if session.changes.begin(after: cursor) { submit(.watch, PendingReply(), deadline: .max) }
         return session.changes.feed
     }
+
+    func presentVersion() async throws -> UInt64 {
+        let reply = PendingReply(onCancel: .ends)
+        submit(.keep, reply)
+        return try await reply.value(as: ClientAnswer.self).version
+    }
 }

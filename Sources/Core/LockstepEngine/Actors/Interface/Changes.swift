@@ -16,14 +16,21 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     let start: ChangeFeed.Position
     /// The group that the sequence follows into the node's next incarnation; nil if the sequence ends with its feed.
     var group: Group<Replica>?
+    /// The source of the version against which a caller's cursor is checked; nil if the sequence starts at no such cursor.
+    var presentVersion: VersionSource?
+
+    /// Asks the group for its present version. Returns nil if the feed is about to end.
+    typealias VersionSource = @Sendable () async throws -> UInt64?
 
     /// A sequence of these changes that ends with an error as soon as the node is excluded.
     @_spi(Services)
-    public var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
+    public var inThisIncarnation: Changes {
+        Changes(feed: feed, start: start, group: nil, presentVersion: presentVersion)
+    }
 
     /// Returns an iterator that starts at the beginning of the sequence.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(feed: feed, position: start, known: start.cursor, group: group)
+        Iterator(feed: feed, position: start, known: start.cursor, group: group, presentVersion: presentVersion)
     }
 
     /// An iterator over the published changes, in order.
@@ -32,11 +39,23 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
         fileprivate var position: ChangeFeed.Position
         fileprivate var known: ChangeCursor
         fileprivate let group: Group<Replica>?
+        /// Nil once the first cursor has been checked.
+        fileprivate var presentVersion: VersionSource?
 
         /// Waits for the next change. Never returns nil.
         ///
         /// - Throws: ``LockstepError`` when nothing more is delivered here, or `CancellationError`.
         public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
+            if let presentVersion {
+                // Only the group can tell a cursor of a faster member from a cursor of another history.
+                let version = feed.isBehind(known) ? try await presentVersion() : nil
+                self.presentVersion = nil
+                if let version, version < known.version {
+                    known = .end(of: version)
+                    position = .after(known)
+                    return .lagged(cursor: known)
+                }
+            }
             while true {
                 let finding: ChangeFeed.Finding
                 do {
@@ -96,7 +115,8 @@ extension Group {
     /// To start after a version that a query has returned, pass ``ChangeCursor/end(of:)``.
     ///
     /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after the cursor are no
-    /// longer kept, the first element is ``Publication/lagged(cursor:)``.
+    /// longer kept, the first element is ``Publication/lagged(cursor:)``. That is also the first element if the cursor is beyond
+    /// the group's present version, as after a restore.
     public func changes(after cursor: ChangeCursor) -> Changes<Replica> {
         let feed =
             switch way {
@@ -104,7 +124,31 @@ extension Group {
             case .client(let client): client.watch(after: cursor)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
-        return Changes(feed: feed, start: .after(cursor), group: followed)
+        return Changes(feed: feed, start: .after(cursor), group: followed, presentVersion: versionSource)
+    }
+
+    /// The source of the group's present version. It does not keep a client's session open.
+    private var versionSource: Changes<Replica>.VersionSource? {
+        switch way {
+        case .member: return { try await presentVersion() }
+        case .client(let client): return { [weak client] in try await client?.presentVersion() }
+        case .past: return nil
+        }
+    }
+
+    /// Reads the version of this member's replica with a linearizable query.
+    private func presentVersion() async throws -> UInt64 {
+        try await outlivingInterruptions {
+            let channel = try self.channel
+            let waiter = StateWaiter { actor, reply in
+                guard let actor = actor as? Replica else {
+                    preconditionFailure("a waiter must look at its own replica")
+                }
+                reply.succeed(actor.actorSystem.version)
+            }
+            try await channel.look(waiter, .linearizable, deadline: channel.deadline)
+            return try await waiter.reply.value(as: UInt64.self)
+        }
     }
 
     /// The group for a sequence to follow. A client's sequence must not retain its handle, which would keep the session open.

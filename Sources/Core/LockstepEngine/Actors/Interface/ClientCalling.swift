@@ -48,6 +48,9 @@ package protocol ClientCalling: AnyObject, Sendable {
     /// Returns the feed of changes that the group publishes after `cursor`, or from now on if that is nil.
     func watch(after cursor: ChangeCursor?) -> ChangeFeed
 
+    /// Returns a version that includes every update that has run on any member before this call.
+    func presentVersion() async throws -> UInt64
+
     /// Ends the session in the client, and leaves it to the group to end the session there.
     func abandon()
 }

@@ -103,6 +103,11 @@ package final class ChangeFeed: Sendable {
     /// The version up to which changes may be missing from this feed.
     var lostVersion: UInt64 { state.withLock { $0.lost.version } }
 
+    /// Returns true if the feed goes on, and has not yet heard of the cursor's version.
+    func isBehind(_ cursor: ChangeCursor) -> Bool {
+        state.withLock { $0.failure == nil && ($0.kept.last?.cursor ?? $0.lost).version < cursor.version }
+    }
+
     package var use: (changes: ResourceUse, bytes: ResourceUse) {
         let (count, bytes) = state.withLock { ($0.kept.count, $0.bytes) }
         return (ResourceUse(.keptChanges, count, of: keptMax), ResourceUse(.keptChangeBytes, bytes, of: Self.bytesMax))

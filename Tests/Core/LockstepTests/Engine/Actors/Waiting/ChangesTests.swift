@@ -122,6 +122,28 @@ struct ChangesTests {
         await leave(nodes)
     }
 
+    @Test("A cursor beyond the group's version gives `lagged`, and silences no reader", arguments: [false, true])
+    func cursorOfTheFuture(isClient: Bool) async throws {
+        let cluster = ClusterFixture(size: 1)
+        let nodes = try await cluster.found()
+        let hosted = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
+        let client = try await cluster.connect()
+        let beacon = isClient ? try await client.group(Beacon.self, "beacon") : hosted
+        let before = try await beacon.light(1)
+        var stale = beacon.group.changes(after: .first(of: 1_000_000)).makeAsyncIterator()
+        let others = beacon.group.changes
+        let first = try await stale.next()
+        let version = try await beacon.light(2)
+        #expect((before..<version).contains { first == .lagged(cursor: .end(of: $0)) })
+        let expected = News.change(.lit(2), cursor: .first(of: version))
+        let second = try await stale.next()
+        #expect(second == expected)
+        #expect(try await others.first(1) == [expected])
+        withExtendedLifetime(beacon) {}
+        await client.close()
+        await leave(nodes)
+    }
+
     /// Of a version that is not whole any more, nothing is given.
     @Test("A slow reader skips the rest of a version whose changes were partly dropped")
     func leaveOutTheRestOfAVersion() async throws {
