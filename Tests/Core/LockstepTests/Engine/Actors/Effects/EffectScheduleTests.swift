@@ -1,9 +1,15 @@
+import LockstepBase
 import Testing
 
 @testable import LockstepEngine
 
 @Suite("The schedule of external effects")
 struct EffectScheduleTests {
+    private enum Effect: Codable {
+        case hook(Int)
+        case mail
+    }
+
     private let healthy = EffectID.Place(version: 2, index: 0)
     private let second = EffectSchedule.patience
 
@@ -36,7 +42,7 @@ struct EffectScheduleTests {
         #expect(schedule.takeReady(at: 11).map(\.place) == [healthy])
     }
 
-    @Test("A new effect passes thousands of effects that hang, and each of those begins once")
+    @Test("A new effect passes thousands of effects that hang, of which a limited number are in flight")
     func hangingEffectsGiveWay() {
         var schedule = schedule(of: 3200)
         var begun = schedule.takeReady(at: 0).map(\.place)
@@ -45,6 +51,33 @@ struct EffectScheduleTests {
         begun += schedule.takeReady(at: second).map(\.place)
         #expect(begun.count == 32 && begun.contains(healthy) && begun.contains { $0.index == 16 })
         while let time = schedule.nextTime { begun += schedule.takeReady(at: time).map(\.place) }
+        #expect(begun.count == EffectSchedule.inFlightMax)
+        var ended = 0
+        while ended < begun.count {
+            schedule.remove(begun[ended])
+            ended += 1
+            begun += schedule.takeReady(at: 1000 * second).map(\.place)
+            #expect(begun.count - ended <= EffectSchedule.inFlightMax)
+        }
         #expect(begun.count == 3201 && Set(begun).count == 3201)
+    }
+
+    @Test("Effects of a case that hangs do not delay the effects of another case")
+    func casesHaveTheirOwnSlots() throws {
+        var schedule = EffectSchedule()
+        for number in 0..<400 {
+            for (index, effect) in [Effect.hook(number), .mail].enumerated() {
+                let place = EffectID.Place(version: UInt64(number), index: index)
+                schedule.add(try WireWriter.bytes(of: effect), at: place, now: 0)
+            }
+        }
+        var begun = [0, 0]
+        for _ in 0..<400 {
+            for attempt in schedule.takeReady(at: 0) {
+                begun[attempt.place.index] += 1
+                if attempt.place.index == 1 { schedule.remove(attempt.place) }
+            }
+        }
+        #expect(begun == [EffectSchedule.slotCount, 400])
     }
 }
