@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepCollections
 import Testing
 
 @testable import LockstepCoordination
@@ -34,6 +35,25 @@ struct DelayedItemTests {
             try await group.wait { $0.itemCount(of: "a") + $0.itemCount(of: "b") == 150 }
             #expect(try await queues[1].items().map(\.content) == Array(stride(from: 1, to: 150, by: 2)))
         }
+    }
+
+    @Test("An item that becomes due in the middle of a backlog takes its place without moving the backlog")
+    func dueItemMovesNoBacklog() throws {
+        var queue = ItemQueue()
+        for number in UInt64(0)..<4000 where number != 2000 { queue.offer(ItemQueue.Item(number: number, bytes: [])) }
+        queue.pause(ItemQueue.Item(number: 2000, bytes: []))
+        let before = queue.items.revision
+        queue.resume(2000)
+        let unchanged = try #require(queue.items.byNumber.unchangedRuns(since: before))
+        #expect(unchanged.flatMap(\.offsets).count > 3500)
+        #expect(queue.items.map(\.number) == Array(0..<4000))
+    }
+
+    @Test("Items are read from the arrays of earlier snapshots, and written as sorted arrays")
+    func itemsAreEncodedAsArrays() throws {
+        let items = (UInt64(1)...3).map { ItemQueue.Item(number: $0, bytes: [7]) }
+        let read: SortedItems = try WireReader.value(in: WireWriter.bytes(of: [items[2], items[0], items[1]]))
+        #expect(try WireWriter.bytes(of: read) == WireWriter.bytes(of: items))
     }
 
     @Test("A restored queue finds the callers of its items in every state")

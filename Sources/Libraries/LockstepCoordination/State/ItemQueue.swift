@@ -44,11 +44,11 @@ struct ItemQueue: Codable, Sendable, Equatable {
     }
 
     /// The items that wait for a consumer, in the order of their numbers.
-    private(set) var items = ReplicatedArray<Item>()
+    private(set) var items = SortedItems()
     private(set) var paused = ReplicatedSortedMap<UInt64, Item>()
     private(set) var handed = ReplicatedArray<Handed>()
     /// The items that have failed too often, in the order of their numbers.
-    private(set) var dead = ReplicatedArray<Item>()
+    private(set) var dead = SortedItems()
     private(set) var outcomes = ReplicatedArray<Outcome>()
     private var waiting: Deque<Party> = []
     /// The callers of the waiting, paused and handed items, by the items' numbers. This index saves a visit of all items, and is not encoded.
@@ -67,15 +67,15 @@ struct ItemQueue: Codable, Sendable, Equatable {
             Array(sorted.lazy.drop { $0.number <= number }.prefix(max))
         }
         return switch state {
-        case .waiting: first(of: items[items.place(of: number)...])
+        case .waiting: first(of: items.byNumber[number...].lazy.map(\.value))
         case .paused: first(of: paused[number...].lazy.map(\.value))
         case .handedOut: first(of: handed.map(\.item).sorted { $0.number < $1.number })
-        case .dead: first(of: dead[dead.place(of: number)...])
+        case .dead: first(of: dead.byNumber[number...].lazy.map(\.value))
         }
     }
 
     mutating func offer(_ item: Item) {
-        items.append(item)
+        items.insert(item)
         callers[item.number] = item.caller
     }
 
@@ -100,8 +100,8 @@ struct ItemQueue: Codable, Sendable, Equatable {
     /// Hands out waiting items to waiting consumers. Returns the new pairs.
     mutating func handOut() -> [Handed] {
         var new: [Handed] = []
-        while !items.isEmpty, !waiting.isEmpty {
-            var item = items.removeFirst()
+        while !waiting.isEmpty, var item = items.first {
+            items.remove(item.number)
             item.attempts += 1
             new.append(Handed(item: item, party: waiting.removeFirst()))
         }
@@ -168,8 +168,8 @@ struct ItemQueue: Codable, Sendable, Equatable {
         outcomes.take { isGone($0.caller) }
         for number in callers.filter({ isGone($0.value) }).keys {
             callers[number] = nil
-            if let index = items.index(of: number) {
-                items[index].caller = nil
+            if items.byNumber[number] != nil {
+                items.byNumber[number]?.caller = nil
             } else if paused[number] != nil {
                 paused[number]?.caller = nil
             } else if let index = handed.firstIndex(where: { $0.item.number == number }) {
@@ -178,7 +178,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
         }
     }
 
-    func isDead(_ number: UInt64) -> Bool { dead.index(of: number) != nil }
+    func isDead(_ number: UInt64) -> Bool { dead.byNumber[number] != nil }
 
     /// Lets a dead item be tried again, as if it was new.
     mutating func revive(_ number: UInt64) {
@@ -188,7 +188,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
 
     /// Ends the wait for the result of a waiting or paused item that is about to be removed. Returns the party that has waited.
     mutating func endWait(forRemoved number: UInt64) -> Party? {
-        let item = paused[number] ?? items.index(of: number).map { items[$0] }
+        let item = paused[number] ?? items.byNumber[number]
         guard let caller = item?.caller else { return nil }
         outcomes.append(Outcome(caller: caller, result: nil, failure: nil, wasRemoved: true))
         return caller
@@ -209,11 +209,11 @@ struct ItemQueue: Codable, Sendable, Equatable {
     }
 
     private mutating func takeBack(_ back: [Item]) {
-        for item in back { items.insert(item, at: items.place(of: item.number)) }
+        for item in back { items.insert(item) }
     }
 
     private mutating func bury(_ item: Item) -> Party? {
-        defer { dead.insert(item, at: dead.place(of: item.number)) }
+        defer { dead.insert(item) }
         return end(item, failure: item.failure)
     }
 
@@ -228,37 +228,17 @@ struct ItemQueue: Codable, Sendable, Equatable {
 extension ItemQueue {
     init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
-        items = try fields.decode(ReplicatedArray<Item>.self, forKey: .items)
+        items = try fields.decode(SortedItems.self, forKey: .items)
         paused = try fields.decode(ReplicatedSortedMap<UInt64, Item>.self, forKey: .paused)
         handed = try fields.decode(ReplicatedArray<Handed>.self, forKey: .handed)
         // Earlier snapshots have the dead items in the order of their deaths.
-        dead = ReplicatedArray(try fields.decode([Item].self, forKey: .dead).sorted { $0.number < $1.number })
+        dead = try fields.decode(SortedItems.self, forKey: .dead)
         outcomes = try fields.decode(ReplicatedArray<Outcome>.self, forKey: .outcomes)
         waiting = try fields.decode(Deque<Party>.self, forKey: .waiting)
         for item in items { callers[item.number] = item.caller }
         for (number, item) in paused { callers[number] = item.caller }
         for one in handed { callers[one.item.number] = one.item.caller }
     }
-}
-
-// These arrays are in the order of their items' numbers.
-extension ReplicatedArray<ItemQueue.Item> {
-    /// Returns the index of the first item whose number is not below `number`.
-    fileprivate func place(of number: UInt64) -> Int {
-        var range = 0..<count
-        while !range.isEmpty {
-            let middle = range.lowerBound + range.count / 2
-            range = self[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
-        }
-        return range.lowerBound
-    }
-
-    fileprivate func index(of number: UInt64) -> Int? {
-        let place = place(of: number)
-        return place < count && self[place].number == number ? place : nil
-    }
-
-    fileprivate mutating func remove(_ number: UInt64) -> Element? { index(of: number).map { remove(at: $0) } }
 }
 
 extension ReplicatedArray {
