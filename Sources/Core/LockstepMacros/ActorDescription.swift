@@ -10,6 +10,8 @@ struct ActorDescription {
     let level: Int
     /// The type of the keys as spelled; nil unless each key has an actor of its own.
     var keyType: String?
+    /// The place of ``keyType``, if known.
+    var keyPlace: SourcePlace?
     /// The variables of an actor by key. Its ``properties`` have one keyed map in their place.
     var variables: [ActorVariable] = []
     var methods: [Conditional<MethodDescription>] = []

@@ -46,7 +46,9 @@ struct ActorReader {
         self.surroundings = surroundings
         self.place = place
         actor = ActorDescription(declaration, level: attribute.level ?? 1)
-        actor.keyType = attribute.spelledKey?.as(MemberAccessExprSyntax.self)?.base?.trimmedDescription
+        // A key type that cannot be read is reported. Any other type keeps the generated code free of further errors.
+        actor.keyType = attribute.spelledKey.map { $0.spelledType ?? "Swift.String" }
+        actor.keyPlace = attribute.spelledKey?.firstToken(viewMode: .sourceAccurate).flatMap(place)
     }
 
     /// Reads every member.

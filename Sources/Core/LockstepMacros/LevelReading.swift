@@ -4,7 +4,8 @@ extension AttributeSyntax {
     /// The level that the attribute names, as spelled.
     var spelledLevel: ExprSyntax? {
         guard case .argumentList(let arguments)? = arguments else { return nil }
-        let others = arguments.filter { $0.label?.text != "key" }
+        // The list's own `filter` makes a new tree, whose nodes have no place in the source.
+        let others = Array(arguments).filter { $0.label?.text != "key" }
         return others.count == 1 ? others.first?.expression : nil
     }
 
@@ -28,6 +29,14 @@ extension AttributeSyntax {
 }
 
 extension ExprSyntax {
+    /// The type in an expression such as `UUID.self`; nil for any other expression.
+    var spelledType: String? {
+        guard let access = self.as(MemberAccessExprSyntax.self), access.declName.baseName.text == "self" else {
+            return nil
+        }
+        return access.base?.trimmedDescription
+    }
+
     /// True if it is a literal that cannot be an integer.
     fileprivate var isLiteralOfOtherKind: Bool {
         switch kind {
@@ -49,12 +58,17 @@ extension Mistake {
 
     /// - Parameter actor: The attribute of the actor.
     static func levelAbove(_ level: Int, _ attribute: AttributeSyntax, _ actor: AttributeSyntax) -> Mistake {
+        let key = actor.spelledKey.map { "key: \($0.trimmedDescription), " } ?? ""
+        let fix = "write '@Replicated(\(key)level: \(level))'"
         let mistake = Mistake(
             "level-above", at: attribute.spelledLevel.map(Syntax.init) ?? Syntax(attribute),
-            "level \(level) is above that of the actor, \(actor.level ?? 1); write '@Replicated(level: \(level))'")
+            "level \(level) is above that of the actor, \(actor.level ?? 1); \(fix)")
         let literal = actor.spelledLevel?.as(IntegerLiteralExprSyntax.self)?.literal
+        if actor.spelledLevel == nil, let last = actor.spelledKey?.lastToken(viewMode: .sourceAccurate) {
+            return mistake.mended(fix, [(last, "\(last.text), level: \(level)")])
+        }
         guard let token = literal ?? actor.attributeName.lastToken(viewMode: .sourceAccurate) else { return mistake }
         let text = literal == nil ? "Replicated(level: \(level))" : "\(level)"
-        return mistake.mended("write '@Replicated(level: \(level))'", [(token, text)])
+        return mistake.mended(fix, [(token, text)])
     }
 }

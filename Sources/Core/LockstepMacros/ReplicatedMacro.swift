@@ -46,7 +46,13 @@ extension ReplicatedMacro: ExtensionMacro {
         let description = ActorReader.reading(actor, marked: node, in: context).actor
         guard description.canConform else { return [] }
         let further = description.keyType == nil ? "" : ", LockstepShards.KeyedActor"
-        return [try ExtensionDeclSyntax("extension \(type.trimmed): Lockstep.ReplicatedActor\(raw: further) {}")]
+        var conformance = try ExtensionDeclSyntax(
+            "extension \(type.trimmed): Lockstep.ReplicatedActor\(raw: further) {}")
+        // The compiler reports a key that is no `ShardKey` at the conformance. A constraint on the macro would prevent the whole expansion.
+        if let place = description.keyPlace {
+            conformance.leadingTrivia = [.unexpectedText(place.directive), .newlines(1)]
+        }
+        return [conformance]
     }
 }
 

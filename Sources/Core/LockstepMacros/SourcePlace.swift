@@ -4,8 +4,11 @@ struct SourcePlace {
     let file: String
     let line: String
 
+    /// The directive that moves the next line to this place.
+    var directive: String { "#sourceLocation(file: \(file), line: \(line))" }
+
     /// Code whose errors the compiler reports at this place instead of in the expansion.
     func reporting(_ code: String) -> [String] {
-        ["#sourceLocation(file: \(file), line: \(line))", code, "#sourceLocation()"]
+        [directive, code, "#sourceLocation()"]
     }
 }

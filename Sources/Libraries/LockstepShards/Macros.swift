@@ -18,7 +18,7 @@
 /// The rules of `@Replicated` apply, but an update that throws changes nothing. Each variable needs an initial value.
 ///
 /// - Parameters:
-///   - key: The type of the keys.
+///   - key: The type of the keys, a ``ShardKey``.
 ///   - level: The release of the actor, from 1, as an integer literal.
 @attached(
     member,
@@ -27,7 +27,7 @@
     named(readState), named(Key), named(KeyHandle), named(LockstepState), named(lockstepState), named(lockstepActors)
 )
 @attached(extension, conformances: ReplicatedActor, KeyedActor)
-public macro Replicated<Key: ShardKey>(key: Key.Type, level: Int = 1) =
+public macro Replicated<Key>(key: Key.Type, level: Int = 1) =
     #externalMacro(module: "LockstepMacros", type: "ReplicatedMacro")
 
 /// Marks a method of a replicated actor that runs in the shard of its keys. An actor with such a method can be hosted in shards.

@@ -6,6 +6,9 @@ import SwiftSyntaxBuilder
 /// Each level with a `@Migrated` variable nests one more struct, `Former`, with the variables as they were before that level. The keyed
 /// map of the actors then migrates from one struct to the next, like any other keyed map.
 struct ActorStateExpansion {
+    /// `checkTypes` reports a variable that is not `Sendable` at the user's line, so the struct must not report it again.
+    private static let conformances = "LockstepShards.ActorState, @unchecked Swift.Sendable"
+
     let actor: ActorDescription
 
     private var variables: [ActorVariable] { actor.variables }
@@ -57,14 +60,19 @@ struct ActorStateExpansion {
     var member: String {
         let copies = variables.map { "self.\($0.field) = actor.\($0.property.name)" }
         let loads = variables.map { "actor.\($0.property.name) = self.\($0.field)" }
+        let checks = variables.flatMap { variable in
+            let code = "Self.require(self.\(variable.field))"
+            return variable.property.place?.reporting(code) ?? [code]
+        }
         let conversions = [
+            checks.inBraces(after: "private func checkTypes()"),
             copies.inBraces(after: "init(of actor: isolated \(actor.name))"),
             loads.inBraces(after: "func load(into actor: isolated \(actor.name))"),
         ]
         let body = members(ofForm: 0) + conversions
         return """
             /// The variables of one actor, as its shard stores them.
-            \(body.inBraces(after: "\(access)struct LockstepState: LockstepShards.ActorState"))
+            \(body.inBraces(after: "\(access)struct LockstepState: \(Self.conformances)"))
             """
     }
 
@@ -76,7 +84,7 @@ struct ActorStateExpansion {
         let own = fields + ["private init() {}"] + coding(ofForm: form)
         guard form + 1 < levels.count else { return own }
         let former = members(ofForm: form + 1) + conversions(ofFormer: form + 1)
-        return own + [former.inBraces(after: "\(access)struct Former: LockstepShards.ActorState")]
+        return own + [former.inBraces(after: "\(access)struct Former: \(Self.conformances)")]
     }
 
     private func coding(ofForm form: Int) -> [String] {

@@ -11,7 +11,7 @@ struct KeyedActorMistakes {
     private(set) var all: [Mistake] = []
 
     init(_ actor: ActorDeclSyntax, key: ExprSyntax) {
-        if key.lastToken(viewMode: .sourceAccurate)?.text != "self" {
+        if key.spelledType == nil {
             report(key, "spell the type of the keys, as in 'UUID.self'")
         }
         for member in actor.memberBlock.members.declarations {

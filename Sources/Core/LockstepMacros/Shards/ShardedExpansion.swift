@@ -17,7 +17,11 @@ extension ActorDescription {
 
     private var shardedMember: String {
         let maps = properties.flatMap {
-            $0.lines { $0.isKeyedMap && !$0.isConstant ? ["visit.visit(&actor.\($0.name), named: \($0.label))"] : [] }
+            $0.lines { property in
+                guard property.isKeyedMap, !property.isConstant else { return [] }
+                guard keyType == nil else { return ["actor.lockstepActors.join(&visit, named: \(property.label))"] }
+                return ["visit.visit(&actor.\(property.name), named: \(property.label))"]
+            }
         }
         let head = """
             \(shardsProperty)
@@ -79,6 +83,9 @@ extension ActorDescription {
         let items = properties.flatMap {
             $0.lines { property in
                 guard property.isKeyedMap, !property.isConstant else { return [] }
+                if keyType != nil, property.migrations.isEmpty {
+                    return ["LockstepShards.ActorTable<\(name)>.add(to: &maps, named: \(property.label))"]
+                }
                 let map =
                     "LockstepShards.KeyedMapForm(\(property.label), { (actor: isolated \(name)) in actor.\(property.name) })"
                 let migrations = property.migrations.map { ".migrated(\($0.arguments(inside: name))\n)" }

@@ -56,6 +56,15 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// Creates a table without actors.
     public init() {}
 
+    /// Adds ``states`` to a list. The signature leaves out the key's type, so that a wrong type causes no error in generated code.
+    public static func add(to maps: inout KeyedMapList, named name: String) {
+        maps.add(KeyedMapForm<Actor.Key, Actor.LockstepState>(name: name, migrations: []))
+    }
+
+    /// Passes ``states`` to some work.
+    @inlinable
+    public func join(_ visit: inout KeyedMapVisit, named name: String) { visit.visit(&states, named: name) }
+
     /// Prepares the table of a new shard.
     func attach(to actor: isolated Actor, spares: [Actor]) throws {
         let state = actor.lockstepState

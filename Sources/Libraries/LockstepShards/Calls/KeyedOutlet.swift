@@ -4,6 +4,8 @@ public struct KeyedOutlet: Sendable {
     fileprivate let outlet: @Sendable (_ slot: Int) -> Outlet
     /// The key of the ``KeyedActor`` that is called.
     private let actorKey: ActorID.Key?
+    /// The error with which each call fails the running update.
+    var refusal: LockstepError?
 
     /// Creates an outlet that sends each call to the shard that would have its first key among `shards` shards.
     init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ id: ActorID, shards: Int) {
@@ -16,6 +18,7 @@ public struct KeyedOutlet: Sendable {
     public func leave(_ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void)
         -> EffectID
     {
+        if let refusal { return outlet(0).fail(refusal) }
         let keys = actorKey.map { keys.adding(KeyPosition(rawValue: $0.position)) } ?? keys
         return outlet(keys.firstSlot).leave(keys, method) { call in
             if let actorKey { call.add(encodedBytes: actorKey.bytes) }
