@@ -39,7 +39,7 @@ extension Client {
     }
 
     package func open<Replica>(
-        _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy
+        _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy, as identity: SessionKey? = nil
     ) async throws -> Group<Replica> {
         try group.check()
         let channel = ClientChannel(self, group, schema, policy, changes: ChangeFeed(kept: configuration.changesKept)) {
@@ -47,7 +47,7 @@ extension Client {
             let change: Replica.Change = try scope.value(in: bytes)
             return change
         }
-        try await channel.open()
+        try await channel.open(as: identity)
         return Group(channel)
     }
 }

@@ -9,7 +9,7 @@ package final class ClientCall: @unchecked Sendable {
         case connect
         /// Asks for the schema of the group.
         case schema
-        case open(nonce: UInt64)
+        case open(nonce: UInt64, identity: SessionKey?)
         /// An update with its number in the session.
         case update(sequence: UInt64, method: UInt32, arguments: [UInt8])
         case outcome(of: CallID)

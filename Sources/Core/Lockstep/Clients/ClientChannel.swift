@@ -38,7 +38,7 @@ final class ClientChannel: ClientCalling {
     var silence: Int64 { session.silence }
     var members: [ClusterView.Member] { core.orders.members }
 
-    func open() async throws {
+    func open(as identity: SessionKey? = nil) async throws {
         guard session.schema.count <= ClientLimit.changeBytesMax else {
             throw LockstepError(
                 .messageTooLarge,
@@ -46,7 +46,7 @@ final class ClientChannel: ClientCalling {
             )
         }
         let reply = PendingReply(onCancel: .ends)
-        submit(.open(nonce: randomNumber()), reply)
+        submit(.open(nonce: randomNumber(), identity: identity), reply)
         _ = try await reply.value(as: ClientAnswer.self)
     }
 

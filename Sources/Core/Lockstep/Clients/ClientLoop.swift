@@ -536,7 +536,7 @@ package final class ClientLoop: SocketLoop {
             if answer.version > 0 { session.changes.note(version: answer.version) }
             if call.renews { session.note(heard: call.sentAt) }
             switch call.content {
-            case .open(let nonce):
+            case .open(let nonce, _):
                 // If the caller no longer waits, the session expires by itself.
                 guard !call.reply.isAnswered else { return }
                 session.key = SessionKey(opened: answer.version, nonce: nonce)
@@ -686,9 +686,10 @@ extension ClientCall {
         let timeout = max(0, deadline - now())
         switch content {
         case .connect: preconditionFailure("a connection is no request")
-        case .open(let nonce):
+        case .open(let nonce, let identity):
             return .open(
-                session.group, nonce: nonce, timeout: configuration.sessionTimeout.nanoseconds, schema: session.schema)
+                session.group, nonce: nonce, timeout: configuration.sessionTimeout.nanoseconds, schema: session.schema,
+                identity: identity)
         case .schema: return .schema(session.group)
         case .outcome(let call): return .outcome(session.group, of: call)
         case .update(let sequence, let method, let arguments):

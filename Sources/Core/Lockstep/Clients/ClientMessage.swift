@@ -68,8 +68,8 @@ extension ClientMessage: ControlMessage {
 @Wire
 package enum ClientRequest: Hashable, Sendable, Codable {
     /// Opens a session with a group, if the client's actor is compatible with the group's. `schema` is the client's,
-    /// encoded.
-    case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
+    /// encoded. The actor sees `identity`, if there is one, in place of the session's key.
+    case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8], identity: SessionKey? = nil)
     /// Runs an update, once. `patience` is its timeout in nanoseconds; the label is part of the message. The arguments are
     /// encoded, and so is the tracing context (``CallBaggage``), if any.
     case update(GroupID, ClientCallID, patience: Int64, method: UInt32, baggage: [UInt8], arguments: [UInt8])
@@ -125,7 +125,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
 
     var group: GroupID {
         switch self {
-        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _),
+        case .open(let group, _, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _),
             .keep(let group, _),
             .close(let group, _), .outcome(let group, _), .schema(let group):
             group

@@ -76,6 +76,8 @@ public struct GroupOptions: Sendable, Hashable {
     package var repairPause = Duration.seconds(1)
     /// False in simulations, which must write no file of the host.
     package var savesEvidence = true
+    /// True if the actor sees a member without a replica as that member, instead of as a client.
+    package var namesForwardingMembers = false
 
     /// Creates the default options, which suit most groups.
     public init(durability: Durability = .inMemory) { self.durability = durability }

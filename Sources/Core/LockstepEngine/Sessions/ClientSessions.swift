@@ -18,6 +18,7 @@ package struct ClientSessions {
     package static let timeouts: ClosedRange<Int64> = 100_000_000...86_400_000_000_000
     private static let name = "lockstep.sessions"
     private static let formerName = "lockstep.formerSessions"
+    private static let callersName = "lockstep.sessionCallers"
 
     fileprivate struct Session: Codable, Sendable {
         let timeout: Int64
@@ -75,7 +76,17 @@ package struct ClientSessions {
     /// The former sessions whose ends were not proposed here, the next one last.
     private var unproposed: [SessionKey] = []
 
+    /// The callers of the open and the former sessions that have named a caller.
+    private(set) var callers: [SessionKey: SessionCaller] = [:]
+
     init() {}
+
+    /// Returns the sessions of some clients, which are named as in ``UpdateContext/client``.
+    func keys(of clients: Set<SessionKey>) -> Set<SessionKey> {
+        var keys = clients
+        for case (let key, .client(let client)) in callers where clients.contains(client) { keys.insert(key) }
+        return keys
+    }
 
     var count: Int { sessions.count + former.count }
 
@@ -88,11 +99,12 @@ package struct ClientSessions {
     // MARK: - In the order
 
     /// Opens a session; false if there are too many.
-    mutating func open(_ key: SessionKey, timeout: Int64, at now: Int64) -> Bool {
+    mutating func open(_ key: SessionKey, for caller: SessionCaller? = nil, timeout: Int64, at now: Int64) -> Bool {
         guard sessions.count < Self.countMax else { return false }
         let timeout = min(max(timeout, Self.timeouts.lowerBound), Self.timeouts.upperBound)
         let session = Session(timeout: timeout, heardAt: now)
         sessions[key] = session
+        callers[key] = caller
         alarms.insert(Self.alarm(for: session, key))
         return true
     }
@@ -103,6 +115,7 @@ package struct ClientSessions {
     /// Ends a session at its client's request; false if there is no such session.
     mutating func close(_ key: SessionKey) -> Bool {
         defer { dropSpareAlarms() }
+        callers[key] = nil
         return sessions.removeValue(forKey: key) != nil || former.remove(key) != nil
     }
 
@@ -221,11 +234,13 @@ package struct ClientSessions {
     func write(to writer: inout StateWriter) {
         if !sessions.isEmpty { writer.write(sessions, named: Self.name) }
         if !former.isEmpty { writer.write(former, named: Self.formerName) }
+        if !callers.isEmpty { writer.write(callers, named: Self.callersName) }
     }
 
     init(from reader: StateReader) throws {
         sessions = try reader.read(Self.name, or: [:])
         former = try reader.read(Self.formerName, or: [])
+        callers = try reader.read(Self.callersName, or: [:])
         proposeAgain()
     }
 }

@@ -95,6 +95,9 @@ extension Client {
     /// The client opens a session with a shard when it first calls that shard, and closes the session after some idle seconds. The
     /// sessions with the shards of a `ClientAware` actor stay open.
     ///
+    /// All shards see the handle as one `context.client`. After a `ClientAware` actor has heard of that client's end, updates throw
+    /// `sessionExpired`; ask for the shards again then.
+    ///
     /// - Throws: `groupNotHosted` if no member hosts the actor in time, or `schemaMismatch` if it has no shards. If it has another type,
     ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
@@ -113,8 +116,13 @@ extension Client {
         _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
     ) async throws -> Shards<Replica> {
         let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
-        let groups = ShardGroups<Replica>(map: try await openMap(), openMap: openMap) { shard in
-            try await self.open(name.shard(shard), schema, through: .key(name.shard(shard).name))
+        let map = try await openMap()
+        let isListed = try await map.reading(.local).listsClients()
+        let unlisted = SessionKey(opened: ClientRoster.unlisted, nonce: randomNumber())
+        let groups = ShardGroups<Replica>(map: map, openMap: openMap) { shard in
+            // Each new session asks again, because a restored map may not know this client, and would never report its end.
+            let identity = isListed ? try await map.enroll() : unlisted
+            return try await self.open(name.shard(shard), schema, through: .key(name.shard(shard).name), as: identity)
         }
         if !keepingSessions {
             Task.detached { [weak groups] in
@@ -151,17 +159,25 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 .invalidConfiguration,
                 "`usesCanary` is true; shards have no canary, because a skipped update could lose keys. Leave it out.")
         }
+        let hasKeylessHandler = Replica.self is any ClientAware.Type || Replica.self is any ViewAware.Type
+        if hasKeylessHandler, Replica.self is any KeyedActor.Type {
+            throw LockstepError(
+                .unsupported,
+                "\(Replica.self) has an actor for each key, so it cannot be `ClientAware` or `ViewAware`. Use a timer, or a `KeyedMap`."
+            )
+        }
         var common = options
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
         let open: ShardGroups<Replica>.Open = { [common] shard in
             var options = common
             options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
+            options.namesForwardingMembers = true
             options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { system in
                 try Shard.make(shard, of: name, tuning, in: system, make)
             }.group
         }
-        common.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork"]
+        common.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork", "beginListingClients", "enroll"]
         common.execution = .inline
         common.sends = true
         let map: ShardMap.Handle
@@ -199,6 +215,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 try await groups.open(first: summary.groupCount)
                 if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map, groups).verify() }
                 if summary.keysOwnWork != true { try await map.letKeysOwnWork() }
+                if Replica.self is any ClientAware.Type { try await map.beginListingClients() }
                 failures = 0
                 // After a rejoining the map may be new or restored, so the steps above have to run again.
                 _ = try await map.group.waitInThisIncarnation(timeout: .seconds(3600)) {

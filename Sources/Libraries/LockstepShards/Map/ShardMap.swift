@@ -2,7 +2,7 @@
 ///
 /// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
 @Lockstep.Replicated  // In this module, the macro for actors by key hides the plain macro.
-distributed actor ShardMap {
+distributed actor ShardMap: ClientAware {
     /// The most shards of one actor. Each shard is a group with rings of its own, and still has 16 slots.
     static let shardsMax = 1024
     /// The age at which a survey may be replaced. An older survey may wait for a shard that was deleted.
@@ -50,11 +50,15 @@ distributed actor ShardMap {
     private var survey = Survey()
     /// The history of this group in which the shards were last known to agree.
     private var checkedHistory: HistoryID?
+    /// Nil until a release of the actor is `ClientAware`.
+    private var clients: ClientRoster?
     @Local private var typeName: String
+    @Local private var isClientAware: Bool
 
     init(of actor: any ReplicatedActor.Type, actorSystem: LockstepSystem) {
         self.actorSystem = actorSystem
         typeName = actor.schema.type
+        isClientAware = actor is any ClientAware.Type
     }
 
     /// Returns the name of the sharded actor's type, which a client needs for a session with a shard.
@@ -98,6 +102,7 @@ distributed actor ShardMap {
         for shard in sent.count..<state.groupCount {
             sent.append(0)
             try send(.begin(state.layout), to: shard)
+            if let clients { try send(.formerClients(clients.ended), to: shard) }
         }
     }
 
@@ -107,6 +112,33 @@ distributed actor ShardMap {
             from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content,
             keysOwnWork: state.keysOwnWork)
         try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.group.shard(shard))
+    }
+
+    // MARK: - Clients
+
+    /// Returns true if a client must enroll before it calls the shards.
+    @Query distributed func listsClients() -> Bool { isClientAware || clients != nil }
+
+    /// Lets the shards refuse unlisted clients from now on. This is an update of its own, so that a release which adds `ClientAware`
+    /// replays the earlier log unchanged.
+    distributed func beginListingClients() throws {
+        guard clients == nil else { return }
+        let roster = ClientRoster()
+        clients = roster
+        for shard in sent.indices { try send(.formerClients(roster.ended), to: shard) }
+    }
+
+    /// Returns the calling client's identity in the shards, which ends with its session here.
+    distributed func enroll() throws -> SessionKey? {
+        guard let session = context.client else { return nil }
+        try beginListingClients()
+        return clients?.enroll(session)
+    }
+
+    func sessionEnded(_ session: SessionKey) {
+        guard let client = clients?.remove(session) else { return }
+        // The message consists of numbers, which can always be encoded, and the outbox never refuses the runtime.
+        for shard in sent.indices { try? send(.clientEnded(client), to: shard) }
     }
 
     // MARK: - Resizing

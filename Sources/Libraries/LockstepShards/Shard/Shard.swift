@@ -43,6 +43,8 @@ public final class Shard {
         /// True once timers, calls and changes belong to their keys. The logs of version 0.1.0 must be replayed without that, as they
         /// have happened.
         var keysOwnWork: Bool?
+        /// Nil unless the map lists the clients.
+        var endedClients: EndedClients?
     }
 
     /// The state of a shard that was read from a snapshot.
@@ -134,6 +136,7 @@ public final class Shard {
         _ call: inout Delivery, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor
     ) -> Bool where Actor.Sharded: ShardedHandle<Actor> {
         do {
+            try state.endedClients?.check(actor.actorSystem.context.client, in: actor.id.group)
             if try mayRun(keys, isQuery: isQuery) { return true }
             let update = update(of: actor)
             defer { update?.endStep() }
@@ -236,6 +239,7 @@ public final class Shard {
         return ShardUpdate(
             shard: self, family: family, index: index, system: actor.actorSystem, runCall: { actor.run($0) },
             runHandler: { try self.runHandler(for: $0, in: actor) },
+            instance: actor,
             visitMaps: { Actor.Sharded.visitMaps(actor, &$0) })
     }
 

@@ -139,6 +139,9 @@ struct ShardMessage: Codable, Sendable {
         case release(call: UInt64)
         /// Only carries ``ShardMessage/keysOwnWork``.
         case notice
+        /// Names all clients that have ended so far, by their numbers in the ``ClientRoster``.
+        case formerClients([Range<UInt64>])
+        case clientEnded(SessionKey)
     }
 
     let from: Int

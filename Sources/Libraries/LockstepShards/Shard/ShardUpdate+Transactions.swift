@@ -10,7 +10,7 @@ extension ShardUpdate {
     /// Takes an update that cannot run now, and returns the answer to its caller.
     ///
     /// A task is told if the first slot has moved, and calls again. A timer and another group cannot, so their calls are passed on.
-    func accept(_ call: EncodedCall, _ keys: [UInt64]) throws -> Redirection {
+    func accept(_ call: EncodedCall, _ keys: [UInt64], isQuery: Bool = false) throws -> Redirection {
         let caller: CrossShardTransaction.Caller
         var ticket: Int64 = 0
         switch system.origin {
@@ -34,6 +34,8 @@ extension ShardUpdate {
         let isReversed = injectedBug == .anyOrder && system.context.version.isMultiple(of: 2)
         var transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
         transaction.context = Unhashed(system.context.callerContext)
+        // A query that one shard answers has no client either.
+        if isQuery { transaction.context?.value.client = nil }
         if shard.state.epoch > 0 {
             try carry(transaction)
         } else {

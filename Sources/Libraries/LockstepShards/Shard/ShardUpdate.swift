@@ -13,6 +13,7 @@ struct ShardUpdate {
     let system: LockstepSystem
     let runCall: (EncodedCall) -> EncodedOutcome
     let runHandler: (Settlement) throws -> Void
+    let instance: AnyObject
     let visitMaps: (inout KeyedMapVisit) -> Void
 
     var injectedBug: ShardBug? { shard.tuning.injectedBug }
@@ -58,7 +59,7 @@ struct ShardUpdate {
         case .read:
             let query: OrderedQuery = try WireReader.value(in: argument)
             try shard.checkRunning()
-            throw try accept(query.call, query.keys)
+            throw try accept(query.call, query.keys, isQuery: true)
         case .resume:
             let epoch: Int = try WireReader.value(in: argument)
             if epoch == shard.state.epoch, shard.state.halt == nil { try sendNextPart() }
@@ -120,6 +121,10 @@ struct ShardUpdate {
             // Stopped shards may never answer, so an open survey gets its report now.
             shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
             try notePong(of: shard.state.survey)
+        case .formerClients(let numbers): shard.state.endedClients = EndedClients(numbers)
+        case .clientEnded(let client):
+            shard.state.endedClients?.insert(client)
+            if system.skipError == nil { (instance as? any ClientAware)?.note(ended: client) }
         case _ where shard.state.halt != nil, .begin, .notice: break
         case .visit(let transaction): try carry(transaction)
         case .back(let loan): try takeBack(loan)

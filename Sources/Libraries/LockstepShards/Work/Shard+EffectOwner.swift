@@ -44,8 +44,10 @@ extension Shard: EffectOwner {
     package func take(change: any Codable & Sendable, for clients: Set<SessionKey>?) -> Bool {
         do {
             guard let owners = try owners else { return false }
-            if let clients {
-                staged.steps.append(.privateChange(change, clients: clients))
+            if clients != nil {
+                let message =
+                    "A keyed method cannot use `publish(_:to:)`, because its changes belong to its keys. Use `publish(_:)`, and let the clients watch a key."
+                scope.fail(LockstepError(.unsupported, message))
             } else {
                 staged.steps.append(.change(change, encoded: try WireWriter.bytes(of: change), owners))
             }

@@ -4,8 +4,6 @@ struct StagedWork {
         case call(KeyCalls.Pending)
         case effect([UInt8], KeyCalls.Sender)
         case change(any Codable & Sendable, encoded: [UInt8], WorkOwners)
-        /// A change for some clients only, which the watchers of a key do not get.
-        case privateChange(any Codable & Sendable, clients: Set<SessionKey>)
     }
 
     /// The timers that the method has set, and nil for those that it has cancelled.
@@ -39,7 +37,6 @@ extension ShardUpdate {
             case .change(let change, let encoded, let owners):
                 system.publishToGroup(change, to: nil)
                 for key in owners.keys { publish(encoded, for: key, actorKey: owners.actorKey) }
-            case .privateChange(let change, let clients): system.publishToGroup(change, to: clients)
             }
         }
         if !staged.timers.isEmpty { try planWakeUp() }

@@ -14,11 +14,12 @@ package struct ClientRequestHandler: Sendable {
     func begin(_ request: ClientRequest, as number: UInt64, _ reply: @escaping Reply) async {
         do {
             switch request {
-            case .open(let group, let nonce, let timeout, let schema):
+            case .open(let group, let nonce, let timeout, let schema, let identity):
                 let channel = try registry.channel(to: group)
                 try check(schema, channel)
                 try await checkLoaded(channel)
-                try await order(.open(nonce: nonce, timeout: timeout), channel, number, reply)
+                let caller = identity.map(SessionCaller.client)
+                try await order(.open(nonce: nonce, timeout: timeout, caller: caller), channel, number, reply)
             case .update(let group, let id, let timeout, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
                 try arguments.withUnsafeBytes {

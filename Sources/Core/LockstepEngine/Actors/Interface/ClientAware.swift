@@ -25,5 +25,5 @@ public protocol ClientAware: ReplicatedActor {
 
 extension ClientAware {
     /// Runs the actor's own method in its isolation.
-    nonisolated func note(ended session: SessionKey) { inIsolation { $0.sessionEnded(session) } }
+    package nonisolated func note(ended session: SessionKey) { inIsolation { $0.sessionEnded(session) } }
 }

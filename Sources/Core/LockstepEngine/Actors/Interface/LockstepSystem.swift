@@ -176,6 +176,7 @@ public final class LockstepSystem: DistributedActorSystem {
     package func publishToGroup(_ change: some Codable & Sendable, to clients: Set<SessionKey>?) {
         running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
+        let clients = clients.map { running.value.effects.sessions.keys(of: $0) }
         changes.append(
             ReferenceScope.handingOut(change), size: WireWriter.size(of: change), at: lastChanges.cursor, for: clients)
     }

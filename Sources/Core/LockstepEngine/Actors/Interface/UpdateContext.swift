@@ -35,7 +35,7 @@ public struct UpdateContext: Sendable {
     public private(set) var level = 1
 
     let group: GroupID
-    /// The replicas of the group.
+    /// The replicas of the group, and then all members of the view, which may call without a replica.
     private var callers: [ClusterView.Member]
     private var callerPlace = 0
     /// A seed that differs for each group name.
@@ -58,7 +58,7 @@ public struct UpdateContext: Sendable {
 
     /// Enters a view with these replicas, which all support `level`.
     mutating func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
-        callers = replicas
+        callers = replicas + view.members
         callerPlace = 0
         viewNumber = view.number
         self.level = level
@@ -99,16 +99,20 @@ public struct UpdateContext: Sendable {
 /// The caller of an update that runs later, perhaps in another shard.
 @Wire
 package struct CallerContext: Codable, Sendable {
-    let client: SessionKey?
+    package var client: SessionKey?
     let member: LoggedView.Member
     let rank: Int
 }
 
+extension CallerContext {
+    init(_ member: ClusterView.Member, client: SessionKey? = nil) {
+        self.init(client: client, member: LoggedView.Member(member, isReplica: true), rank: member.rank)
+    }
+}
+
 extension UpdateContext {
     /// The ``client`` and the ``caller`` of the running update.
-    package var callerContext: CallerContext {
-        CallerContext(client: client, member: LoggedView.Member(caller, isReplica: true), rank: caller.rank)
-    }
+    package var callerContext: CallerContext { CallerContext(caller, client: client) }
 
     /// Lets the running code see another caller; nil for a timer or a handler, which has no client.
     package mutating func assume(_ context: CallerContext?) {

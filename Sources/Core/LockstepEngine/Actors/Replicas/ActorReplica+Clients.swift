@@ -29,7 +29,15 @@ extension ActorReplica {
         let outcome: EncodedOutcome
         switch system.withEffects({ $0.sessions.admit(id, at: lockstep_monotonic_coarse_ns()) }) {
         case .runs:
-            system.context.client = id.session
+            var former: UpdateContext?
+            switch system.withEffects({ $0.sessions.callers[id.session] }) {
+            case nil: system.context.client = id.session
+            case .client(let client): system.context.client = client
+            case .member(let member):
+                former = system.context
+                system.context.assume(member)
+            }
+            defer { if let former { system.context.restoreCaller(of: former) } }
             let baggage = header.baggage(in: payload).dropFirst(ClientCallID.size)
             let answer = execute(header, payload, nil, tracedBy: baggage, on: actor)
             outcome = EncodedOutcome(answer ?? .success([]))
@@ -47,24 +55,30 @@ extension ActorReplica {
         let now = lockstep_monotonic_coarse_ns()
         let version = system.version
         var ended: SessionKey?
+        var caller: SessionCaller?
         var outcome: CallOutcome?
         let failure: LockstepError? = system.withEffects { effects in
             switch record {
-            case .open(let nonce, let timeout):
+            case .open(let nonce, let timeout, let caller):
                 let key = SessionKey(opened: version, nonce: nonce)
-                return effects.sessions.open(key, timeout: timeout, at: now)
+                return effects.sessions.open(key, for: caller, timeout: timeout, at: now)
                     ? nil : Self.tooManySessions(actor.actorSystem.group)
             case .alive(let key):
                 return effects.sessions.note(alive: key, at: now) ? nil : Self.noSession(actor.actorSystem.group)
-            case .close(let key): ended = effects.sessions.close(key) ? key : nil
-            case .due(let key, let heard): ended = effects.sessions.expire(key, heard: heard) ? key : nil
+            case .close(let key):
+                caller = effects.sessions.callers[key]
+                ended = effects.sessions.close(key) ? key : nil
+            case .due(let key, let heard):
+                caller = effects.sessions.callers[key]
+                ended = effects.sessions.expire(key, heard: heard) ? key : nil
             case .withdraw(let key, let sequence):
                 outcome = effects.sessions.withdraw(sequence, of: key)
                 return nil
             }
             return ended == nil ? Self.noSession(actor.actorSystem.group) : nil
         }
-        if let ended { (actor as? any ClientAware)?.note(ended: ended) }
+        // The actor has never seen a session that stands for another caller.
+        if let ended, caller == nil { (actor as? any ClientAware)?.note(ended: ended) }
         if let failure {
             pending?.fail(failure)
         } else {

@@ -40,6 +40,7 @@ package final class ForwardingSession: Sendable {
     private let sendsBatches: Bool
     /// True if the actor would take the end of the session for the end of this node.
     private let keepsSession: Bool
+    private let namesMember: Bool
     private let isSending = Atomic<Bool>(false)
     private let state = Mutex(State())
 
@@ -50,7 +51,8 @@ package final class ForwardingSession: Sendable {
         self.registry = registry
         // A canary that is lost costs all calls of a batch.
         sendsBatches = !options.usesCanary
-        self.keepsSession = keepsSession
+        namesMember = options.namesForwardingMembers
+        self.keepsSession = keepsSession && !options.namesForwardingMembers
         guard type != nil, !options.needsReplica else { return }
         queue.state.withLock { $0.askElsewhere = { [weak self] in self?.ask($0) } }
     }
@@ -212,7 +214,9 @@ package final class ForwardingSession: Sendable {
     private func openSession(by deadline: Int64) async throws -> SessionKey {
         if let session = state.withLock(\.session) { return session }
         let nonce = randomNumber()
-        let answer = try await order(.open(nonce: nonce, timeout: Self.sessionTimeout.nanoseconds), by: deadline)
+        let caller = namesMember ? SessionCaller.member(CallerContext(registry.view.me)) : nil
+        let answer = try await order(
+            .open(nonce: nonce, timeout: Self.sessionTimeout.nanoseconds, caller: caller), by: deadline)
         let session = SessionKey(opened: answer.version, nonce: nonce)
         state.withLock {
             $0.session = session

@@ -44,10 +44,17 @@ package struct ClientCallID: Sendable, Hashable, Codable {
     }
 }
 
+/// The caller that an actor sees in place of a session. A caller has a session with each shard, and must look the same in all shards.
+package enum SessionCaller: Codable, Sendable {
+    case client(SessionKey)
+    /// A member that has no replica of the shard.
+    case member(CallerContext)
+}
+
 /// An event of a session, in the order of its group.
 package enum SessionRecord: Codable, Sendable {
     /// A client opens a session, which ends after `timeout` nanoseconds of silence.
-    case open(nonce: UInt64, timeout: Int64)
+    case open(nonce: UInt64, timeout: Int64, caller: SessionCaller? = nil)
     /// The session's client is alive.
     case alive(SessionKey)
     /// The client no longer needs the session.
