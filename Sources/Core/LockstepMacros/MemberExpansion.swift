@@ -93,7 +93,7 @@ extension MethodDescription {
 }
 
 extension PropertyDescription {
-    var schemaItem: String {
+    fileprivate var schemaItem: String {
         "schema.add(property: \(label)) { (actor: isolated Self) in actor.\(name) }"
     }
 }

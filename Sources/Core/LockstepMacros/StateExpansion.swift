@@ -54,7 +54,7 @@ extension MigrationDescription {
 extension PropertyDescription {
     /// The code that hashes the property. The compiler reports a type that cannot be replicated here.
     fileprivate var hashing: [String] {
-        let code = "hasher.combine(self.\(name), named: \(label))"
+        let code = "hasher.combine(self.\(name), named: \(label)\(fields.map { ", fields: \($0.quoted)" } ?? ""))"
         return place?.reporting(code) ?? [code]
     }
 

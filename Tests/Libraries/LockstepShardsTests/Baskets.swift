@@ -137,3 +137,36 @@ enum Misnamed {
         distributed func deposit(_ amount: Int) { money += amount }
     }
 }
+
+enum Generous {
+    @Replicated(key: UUID.self, level: 2)
+    distributed actor Wallet {
+        private var euros = 100
+    }
+}
+
+enum Backdated {
+    @Replicated(key: UUID.self, level: 4)
+    distributed actor Wallet {
+        @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 10 })
+        @Migrated(from: "dimes", at: 3, up: { (dimes: Int) in Int64(dimes) * 10 })
+        private var cents: Int64 = 0
+        @Migrated(from: "currency", at: 3, up: { (currency: String) in currency.lowercased() })
+        private var code = "eur"
+    }
+}
+
+/// The timer of the key 0 fills the outbox.
+@Replicated(key: Int.self)
+distributed actor Newsletter {
+    typealias Effect = Int
+
+    private var isSent = false
+
+    distributed func plan() { after(.seconds(60)).send() }
+
+    distributed func send() {
+        for reader in 0..<(key == 0 ? 16_384 : 1) { perform(reader) }
+        isSent = true
+    }
+}

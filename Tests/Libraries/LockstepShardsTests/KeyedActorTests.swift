@@ -202,6 +202,31 @@ struct KeyedActorTests {
         }
     }
 
+    @Test("A release is refused if it changes an initial value, or migrates a variable at a past level")
+    func refusedReleases() {
+        #expect(
+            Generous.Wallet.schema.difference(fromDisk: Euros.Wallet.schema)?.contains("another initial value") == true)
+        #expect(
+            Backdated.Wallet.schema.difference(fromDisk: Cents.Wallet.schema)?.contains("a variable is \"currency\"")
+                == true)
+    }
+
+    @Test("A timer that meets a full outbox waits until there is room")
+    func fullOutbox() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let (opened, opener) = AsyncStream<Void>.makeStream()
+            let opening = Task { for await _ in opened {} }
+            defer { opener.finish() }
+            let letters = try await cluster["a"].host(
+                "letters", shards: 1, performing: { _, _ in await opening.value }, { Newsletter(actorSystem: $0) })
+            for key in 0...1 { try await letters[key].plan() }
+            try await cluster.advanceClock(by: .seconds(61))
+            #expect(try await letters.count == 1)
+            opener.finish()
+            try await waitUntil { try await letters.count == 2 }
+        }
+    }
+
     @Test("A release migrates and adds variables, and is refused if it would lose one", arguments: [false, true])
     func migration(takesSnapshots: Bool) async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in

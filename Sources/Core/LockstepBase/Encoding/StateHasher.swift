@@ -41,6 +41,12 @@ public struct StateHasher: Sendable {
         combine(named: name, isDigest: T.self is any StateCollection.Type) { try $0.write(value) }
     }
 
+    /// Adds a property that the audit compares only between replicas in which its values have the same fields.
+    public mutating func combine<T: Codable & Sendable>(_ value: T, named name: String, fields names: String) {
+        combine(value, named: name)
+        if keepsFields, fields.last?.name == name { fields[fields.count - 1].nameHash ^= StableHash.of(names) }
+    }
+
     /// Returns the hash of the values that `write` encodes, which is the same on every machine and in every run. It is no
     /// protection against an adversary.
     ///

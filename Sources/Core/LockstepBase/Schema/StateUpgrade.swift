@@ -39,10 +39,15 @@ package struct StateUpgrade {
     }
 
     private var loss: String? {
-        lostKeyedMap ?? misplacedMigration ?? newlyKeyedProperty ?? changedKeys ?? renamedProperty
+        lostVariable ?? lostKeyedMap ?? misplacedMigration ?? newlyKeyedProperty ?? changedKeys ?? renamedProperty
     }
 
     // MARK: - Rules for every upgrade
+
+    private var lostVariable: String? {
+        guard let former = old.schema.variables else { return nil }
+        return new.schema.variables?.loss(since: former, at: old.schema.level, here: new.place, there: old.place)
+    }
 
     /// Logs, snapshots and messages may hold entries under each name that a keyed map has ever had.
     private var lostKeyedMap: String? {

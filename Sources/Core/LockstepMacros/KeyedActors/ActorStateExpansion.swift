@@ -43,17 +43,18 @@ struct ActorStateExpansion {
         }
         return PropertyDescription(
             name: "lockstepActors.states", oldName: mapName(ofForm: 0), index: index, place: nil, isConstant: false,
-            isObserved: false, isKeyedMap: true, migrations: migrations)
+            isObserved: false, isKeyedMap: true, migrations: migrations,
+            fields: variables.map(\.property.storedName).sorted().joined(separator: " "))
     }
 
-    /// The schema's entries for the variables under all their names, so that a release which renames a variable by mistake is refused.
+    /// The schema's entries for the names and the initial values of the variables.
     var schemaItems: [String] {
-        variables.flatMap { variable in
-            [variable.property.schemaItem]
-                + variable.property.migrations.map {
-                    "schema.add(property: \($0.formerName.quoted), of: (\($0.formerType ?? "")).self)"
-                }
+        guard actor.canConform, !variables.isEmpty else { return [] }
+        let names = variables.map(\.property).map { property in
+            let former = property.migrations.reversed().map { "(\($0.formerName.quoted), \($0.level))" }
+            return "schema.add(variable: \(property.label), former: [\(former.joined(separator: ", "))])"
         }
+        return names + ["LockstepState().addInitialValues(to: &schema)"]
     }
 
     /// The source of the struct.
@@ -81,7 +82,7 @@ struct ActorStateExpansion {
             let former = variable.formerForm(at: levels[form])?.formerType
             return "private var \(variable.field)\(former.map { ": (\($0))?" } ?? variable.declaration)"
         }
-        let own = fields + ["private init() {}"] + coding(ofForm: form)
+        let own = fields + ["\(access)init() {}"] + coding(ofForm: form)
         guard form + 1 < levels.count else { return own }
         let former = members(ofForm: form + 1) + conversions(ofFormer: form + 1)
         return own + [former.inBraces(after: "\(access)struct Former: \(Self.conformances)")]
@@ -108,7 +109,12 @@ struct ActorStateExpansion {
         }
         let reading = ["var fields = try reader.readFields()"] + reads + ["try fields.finish(&reader)"]
         let describing = fields.map { "description.addField(\($0.key.quoted), \($0.type))" }
+        var initial = fields.map { "schema.add(initialValue: \($0.value), of: \($0.key.quoted))" }
+        if form + 1 < levels.count, isReversible(form + 1) {
+            initial.append("Former(self).addInitialValues(to: &schema)")
+        }
         return [
+            initial.inBraces(after: "func addInitialValues(to schema: inout Lockstep.SchemaBuilder)"),
             writing.inBraces(after: "\(access)func write(to writer: inout LockstepBase.WireWriter) throws"),
             reading.inBraces(after: "\(access)init(wire reader: inout LockstepBase.WireReader) throws"),
             describing.inBraces(

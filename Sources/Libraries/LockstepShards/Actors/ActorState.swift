@@ -2,7 +2,10 @@
 ///
 /// Each field is encoded as an optional, so that a later release can add a variable, which then has its initial value.
 @_documentation(visibility: internal)
-public protocol ActorState: WireCodable, WireDescribed, Sendable {}
+public protocol ActorState: WireCodable, WireDescribed, Sendable {
+    /// Creates the state with the declared initial values.
+    init()
+}
 
 extension ActorState {
     /// Always throws, because only Lockstep's own encoding stores an actor.

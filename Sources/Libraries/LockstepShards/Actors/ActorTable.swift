@@ -68,7 +68,14 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// Prepares the table of a new shard.
     func attach(to actor: isolated Actor, spares: [Actor]) throws {
         let state = actor.lockstepState
-        initial = (state, try WireWriter.bytes(of: state))
+        let bytes = try WireWriter.bytes(of: state)
+        guard try bytes == WireWriter.bytes(of: Actor.LockstepState()) else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "A new \(Actor.self) lacks the initial values that its variables declare, so replicas could differ. Let `init` set only a `let`."
+            )
+        }
+        initial = (state, bytes)
         self.spares = spares
         shard = Actor.Sharded.shardOf(actor)
         shard?.actors = self

@@ -38,7 +38,7 @@ extension Outlet {
             return fail(error)
         }
         var outlet = self
-        outlet.keys = keys.sorted
+        outlet.keys = keys.inOrder
         return outlet.leave(method, arguments)
     }
 }

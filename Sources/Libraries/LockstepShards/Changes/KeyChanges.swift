@@ -37,8 +37,13 @@ public struct KeyChanges<Replica: ReplicatedActor>: AsyncSequence, Sendable {
             while true {
                 if let change = fetched.popFirst() {
                     if let key = change.actorKey, key != source.encodedKey { continue }
-                    let value: Replica.Change = try source.shards.groups.referenceScope.value(in: change.bytes.value)
-                    return .change(value, cursor: ChangeCursor(ofKey: change.item.number))
+                    let cursor = ChangeCursor(ofKey: change.item.number)
+                    // A change of another release that this program cannot decode counts as missed.
+                    let value = Result<Replica.Change, any Error> {
+                        try source.shards.groups.referenceScope.value(in: change.bytes.value)
+                    }
+                    guard case .success(let value) = value else { return .lagged(cursor: cursor) }
+                    return .change(value, cursor: cursor)
                 }
                 let answer = try await fetch()
                 cursor = answer.cursor

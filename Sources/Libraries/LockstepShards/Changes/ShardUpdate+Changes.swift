@@ -95,7 +95,8 @@ extension ShardUpdate {
             bytes += change.bytes.value.count
         }
         if answer.changes.isEmpty {
-            answer.hasLagged = last == nil ? answer.cursor < log.counters.forgotten : answer.cursor != last
+            answer.hasLagged =
+                last == nil ? !(log.counters.forgotten...present).contains(answer.cursor) : answer.cursor != last
             answer.cursor = present
         }
         return answer

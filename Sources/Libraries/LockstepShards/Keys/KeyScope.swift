@@ -27,6 +27,8 @@ final class KeyScope {
     @exclusivity(unchecked) private var many: Set<UInt64>?
     /// The error of the first step that was refused.
     @exclusivity(unchecked) private var failure: (any Error)?
+    /// The number of methods that have begun in this scope.
+    @exclusivity(unchecked) private(set) var runs = 0
     /// The key of a running `withOwner`.
     var owner: UInt64?
     /// True if a method that fails is undone.
@@ -39,7 +41,7 @@ final class KeyScope {
     var owners: [UInt64]? {
         if let owner { return [owner] }
         guard isActive, case .named = reach, keys.first != nil else { return nil }
-        return keys.sorted
+        return keys.inOrder
     }
 
     /// Restricts this thread to some keys until ``end()``.
@@ -47,6 +49,7 @@ final class KeyScope {
     func begin(_ keys: NamedKeys) {
         many = keys.others.count > Self.searchedKeysMax ? Set(keys.others) : nil
         self.keys = keys
+        runs &+= 1
         pthread_setspecific(Self.current, Unmanaged.passUnretained(self).toOpaque())
     }
 

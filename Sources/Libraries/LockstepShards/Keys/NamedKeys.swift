@@ -36,8 +36,11 @@ public struct NamedKeys: Sendable {
         return result
     }
 
+    /// The digests in the order of the parameters.
+    var inOrder: [UInt64] { first.map { [$0] + others } ?? [] }
+
     /// The digests in ascending order, which is also that of their slots.
-    var sorted: [UInt64] { first.map { ([$0] + others).sorted().withoutRepeats } ?? [] }
+    var sorted: [UInt64] { inOrder.sorted().withoutRepeats }
 
     /// The lowest slot, at which a call enters; 0 for a call without keys.
     var firstSlot: Int { Slot.of(digest: others.reduce(first ?? 0, min)) }

@@ -40,11 +40,13 @@ public final class Shard {
         var conflicting: [MapEntries] = []
         /// The reason why the shard runs no call.
         var halt: String?
-        /// True once timers, calls and changes belong to their keys. The logs of version 0.1.0 must be replayed without that, as they
-        /// have happened.
-        var keysOwnWork: Bool?
         /// Nil unless the map lists the clients.
         var endedClients: EndedClients?
+        /// The version from which timers, calls and changes belong to their keys. The logs of Lockstep 0.1.0 must be replayed without
+        /// that, as they have happened.
+        var keysOwnWorkSince: UInt64?
+        /// True from ``keysOwnWorkSince`` on, and nil before.
+        var keysOwnWork: Bool? { keysOwnWorkSince.map { _ in true } }
     }
 
     /// The state of a shard that was read from a snapshot.
@@ -72,6 +74,8 @@ public final class Shard {
     @exclusivity(unchecked) var place: (family: GroupID, index: Int)?
     private(set) var tuning = ShardTuning()
     private(set) var keyedMaps = KeyedMapList()
+    /// Returns the numbers of the methods that name keys.
+    private(set) var keyedMethods: () -> Set<UInt32> = { [] }
     private(set) var log: ShardLog?
     @exclusivity(unchecked) var state = State()
     /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
@@ -101,6 +105,7 @@ public final class Shard {
             shard.place = (family, index)
             shard.tuning = tuning
             shard.keyedMaps = Actor.Sharded.keyedMaps
+            shard.keyedMethods = { Set(Actor.schema.methods.filter { $0.keys != nil }.flatMap(\.forms).map(\.number)) }
             shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
             actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))
             actor.actorSystem.effectOwner = shard
@@ -152,6 +157,7 @@ public final class Shard {
         guard isQuery || mode != .slotQuery else {
             throw LockstepError(.unsupported, "The method is not a query: call it as an update.")
         }
+        if mode == .transaction { try checkPresence(of: keys) }
         guard let place, mode != .transaction, keys.first != nil else { return true }
         try checkRunning()
         if state.epoch > 0, keys.allSlotsSatisfy(isFree) || isWronglyFree(keys, isQuery: isQuery) { return true }
@@ -159,6 +165,15 @@ public final class Shard {
         let owner = state.pointers[keys.firstSlot]
         let hasMoved = state.epoch > 0 && owner != place.index
         throw hasMoved ? Redirection.moved(to: owner) : Redirection.busy
+    }
+
+    /// Throws unless the running transaction has the entries of some keys. The caller of a query has computed its positions itself.
+    private func checkPresence(of keys: NamedKeys) throws(LockstepError) {
+        let lent = Set(borrowed.flatMap(\.keys))
+        if keys.inOrder.allSatisfy({ lent.contains($0) || isLocal(Slot.of(digest: $0)) }) { return }
+        throw LockstepError(
+            .schemaMismatch,
+            "The caller has computed another slot for a key than the actor. Give the key the type that the actor has.")
     }
 
     /// Returns true if an injected bug lets a call run although its slots are not free.

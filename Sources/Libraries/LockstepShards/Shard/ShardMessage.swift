@@ -220,6 +220,8 @@ enum ShardMethod: String, CaseIterable {
     case fire = "lockstep.fire(_:)"
     /// Brings a ``Settlement`` to its keys, as a transaction.
     case settle = "lockstep.settle(_:)"
+    /// Lets the calls go on that wait for an overdue call.
+    case sweep = "lockstep.sweep(_:)"
     /// Answers a ``ChangeQuery``.
     case changes = "lockstep.changes(_:)"
     /// Returns the ``ChangeNews`` after a sequence number.
@@ -230,7 +232,7 @@ enum ShardMethod: String, CaseIterable {
     case actorCount = "lockstep.actorCount(_:)"
 
     /// The methods that no task calls, and without which other shards would wait for ever.
-    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle]
+    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle, .sweep]
 
     private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
 

@@ -10,7 +10,8 @@ extension ShardUpdate {
     private static let checkBytes = 1 << 20
 
     /// Checks whether the entries of the first of some slots can move.
-    func checkMove(of slots: Range<Int>) -> MoveCheck {
+    func checkMove(of slots: Range<Int>) throws -> MoveCheck {
+        try checkEarlyTimers()
         var unchecked = slots.clamped(to: Slot.all)
         var work = KeyedMapVisit(.check)
         work.entriesLeft = Self.checkEntries
@@ -22,6 +23,18 @@ extension ShardUpdate {
             unchecked = chunk.upperBound..<unchecked.upperBound
         }
         return MoveCheck(unchecked: unchecked, obstacle: work.obstacle)
+    }
+
+    /// Throws while the shard has timers of keyed methods that would stay behind, so that their keys could no longer cancel them.
+    private func checkEarlyTimers() throws(LockstepError) {
+        lazy var keyed = shard.keyedMethods()
+        guard system.hasTimer(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
+            return
+        }
+        throw LockstepError(
+            .unsupported,
+            "Shard \(index) of \"\(family)\" has timers from Lockstep 0.1.0, which cannot move with their keys. Resize after they have run, or cancel them and set them again."
+        )
     }
 
     /// Queues an order of the map, and begins the order unless another order is under way.

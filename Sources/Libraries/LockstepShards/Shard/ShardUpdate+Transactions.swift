@@ -162,23 +162,18 @@ extension ShardUpdate {
     }
 
     /// Runs the call of a transaction that has all its keys.
-    private func commit(_ call: EncodedCall) -> EncodedOutcome {
+    func commit(_ call: EncodedCall) -> EncodedOutcome {
         do {
             switch ShardMethod(number: call.method) {
             case .fire: return commit(try ShardMethod.argument(of: call) as Firing)
             case .settle:
                 try commit(ShardMethod.argument(of: call) as Settlement)
                 return .result([])
-            default: return runUnlessSkipped(call)
+            default: return system.skipError.map { EncodedOutcome(.failure($0)) } ?? runCall(call)
             }
         } catch {
             return EncodedOutcome(.failure(error as? LockstepError ?? LockstepError(.decodingFailed, "\(error)")))
         }
-    }
-
-    /// Runs a method of the actor, unless an operator has skipped this update.
-    func runUnlessSkipped(_ call: EncodedCall) -> EncodedOutcome {
-        system.skipError.map { EncodedOutcome(.failure($0)) } ?? runCall(call)
     }
 
     /// Sends a transaction's loans back to their slots, and its outcome to its caller.

@@ -23,7 +23,7 @@ struct ShardUpdate {
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
         upgradeAdditions(of: &work)
         visitMaps(&work)
-        shard.work.join(&work, injectedBug: injectedBug)
+        shard.work.join(&work, isBorrowed: !shard.borrowed.isEmpty, injectedBug: injectedBug)
         for entries in work.unreadable {
             shard.state.unreadable.append(entries)
             shard.log?.error(
@@ -69,6 +69,7 @@ struct ShardUpdate {
         case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
         case .wake: try wake()
+        case .sweep: try releaseOverdueCalls()
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
         case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))
@@ -94,7 +95,9 @@ struct ShardUpdate {
     var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
 
     func receive(_ message: ShardMessage) throws {
-        if message.keysOwnWork == true { shard.state.keysOwnWork = true }
+        if message.keysOwnWork == true, shard.state.keysOwnWork == nil {
+            shard.state.keysOwnWorkSince = system.context.version
+        }
         if case .begin(let layout) = message.content, message.epoch > shard.state.epoch {
             return try begin(message.epoch, layout)
         }
@@ -149,7 +152,7 @@ struct ShardUpdate {
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
             lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting,
-            keysOwnWork: former.keysOwnWork)
+            keysOwnWorkSince: former.keysOwnWorkSince)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
         shard.work.timers.renewAlarms()
         try releaseAllCalls()

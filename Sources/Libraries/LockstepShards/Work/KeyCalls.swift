@@ -20,7 +20,7 @@ struct KeyCalls {
         /// The encoded key of a ``KeyedActor``.
         let actorKey: [UInt8]?
         /// A hash of the called group, or of each called key. External effects have no order, and so no receivers.
-        let receivers: [UInt64]
+        var receivers: [UInt64]
 
         /// The items of ``KeyCalls/last`` that the call has set.
         var items: [KeyItem] { keys.flatMap { key in receivers.map { KeyItem(owner: key, number: $0) } } }
@@ -38,6 +38,8 @@ struct KeyCalls {
         var awaited = 0
         /// The calls that wait for this call.
         var followers: [Name] = []
+        /// The time since which the call waits in a shard of its receiver, in nanoseconds.
+        var postponedAt: Int64?
     }
 
     /// The last pending call of each key for each receiver.
@@ -46,6 +48,8 @@ struct KeyCalls {
     /// The number of each call or effect that is in the outbox, by its identifier there.
     var sent = ReplicatedMap<EffectID, UInt64>()
     var lastNumber: UInt64 = 0
+    /// True while the group has a timer for ``ShardMethod/sweep``.
+    var isSweepPlanned = false
 
     /// The number of calls that wait for earlier calls.
     var heldCount: Int { pending.count - sent.count }
@@ -55,5 +59,6 @@ struct KeyCalls {
         try visitor.visit(collection: &pending, named: "lockstep.pendingCalls")
         try visitor.visit(collection: &sent, named: "lockstep.sentCalls")
         try visitor.visit(&lastNumber, named: "lockstep.lastCallNumber")
+        try visitor.visit(&isSweepPlanned, named: "lockstep.isSweepPlanned")
     }
 }

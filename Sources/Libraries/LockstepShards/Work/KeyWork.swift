@@ -5,8 +5,8 @@ struct KeyWork {
     var changes = KeyChangeLog()
 
     /// Lets the tables take part in a move or a loan.
-    mutating func join(_ work: inout KeyedMapVisit, injectedBug: ShardBug?) {
-        if injectedBug != .timersStay { timers.join(&work) }
+    mutating func join(_ work: inout KeyedMapVisit, isBorrowed: Bool, injectedBug: ShardBug?) {
+        if injectedBug != .timersStay { timers.join(&work, isBorrowed: isBorrowed) }
         if injectedBug != .lastCallStays { work.visit(&calls.last, named: .lastCalls) }
         changes.join(&work)
     }

@@ -12,7 +12,7 @@ extension Shard: EffectOwner {
         guard let owners = try owners else { return nil }
         func sender(to receivers: [UInt64]) -> KeyCalls.Sender {
             KeyCalls.Sender(
-                id: system.reserveEffectID(), keys: owners.keys, actorKey: owners.actorKey, receivers: receivers)
+                id: system.reserveEffectID(), keys: owners.sortedKeys, actorKey: owners.actorKey, receivers: receivers)
         }
         switch work {
         case .timer(let call, let due, let keys, let name):
@@ -25,12 +25,13 @@ extension Shard: EffectOwner {
             staged.timers[item] = KeyTimer(
                 due: due.nanoseconds, order: id.order, serial: id.serial,
                 call: EncodedCall(method: call.method, arguments: (owners.actorKey ?? []) + call.arguments),
-                otherKeys: keys.filter { $0 != owner })
+                otherKeys: keys.filter { $0 != owner }.sorted().withoutRepeats)
             return id
         case .call(let call, let keys):
-            let receivers =
-                keys.isEmpty
-                ? [StableHash.of(call.group.name)] : keys.map { StableHash.mix(StableHash.of(call.type ?? ""), $0) }
+            // The target of a call with keys is one shard, whose name ends with its index.
+            let name =
+                keys.isEmpty ? call.group.name : String(call.group.name.reversed().drop(while: \.isNumber).reversed())
+            let receivers = (keys.isEmpty ? [0] : keys).map { StableHash.mix(StableHash.of(name), $0) }
             let pending = KeyCalls.Pending(sender: sender(to: receivers), keepsOutboxOrder: keys.isEmpty, held: call)
             staged.steps.append(.call(pending))
             return pending.sender.id
@@ -60,6 +61,12 @@ extension Shard: EffectOwner {
 
     package var heldCalls: Int { work.calls.heldCount }
 
+    package var needsKeys: Bool { actors != nil }
+
+    package func notePostponed(_ id: EffectID, at time: Timestamp) {
+        if let number = work.calls.sent[id] { work.calls.pending[number]?.postponedAt = time.nanoseconds }
+    }
+
     package func cancel(_ timer: EffectID) -> Bool {
         guard let item = timer.keyItem else { return false }
         guard let isPermitted = KeyScope.permits(item.owner, name: { "of the timer \(timer)" }) else {
@@ -72,7 +79,7 @@ extension Shard: EffectOwner {
     /// Cancels a pending timer if it meets a condition, and returns whether it did.
     @discardableResult
     func cancelTimer(_ item: KeyItem, if isMeant: (KeyTimer) -> Bool) -> Bool {
-        guard let timer = staged.timers[item] ?? work.timers[item], isMeant(timer) else { return false }
+        guard let timer = staged.timers[item] ?? work.timers.table[item], isMeant(timer) else { return false }
         staged.timers[item] = .some(nil)
         return true
     }
@@ -96,10 +103,10 @@ extension Shard: EffectOwner {
 
 extension EffectID {
     /// See ``KeyTimer/order``. The lower 20 bits have room for the timers of one update.
-    fileprivate var order: UInt64 { version << 20 &+ UInt64(index) }
+    var order: UInt64 { version << 20 &+ UInt64(index) }
 
     /// See ``KeyTimer/serial``.
-    fileprivate var serial: UInt64 {
+    var serial: UInt64 {
         [history?.value ?? 0, version, UInt64(index)].reduce(StableHash.of(group.name), StableHash.mix)
     }
 }

@@ -6,12 +6,16 @@ struct Settlement: Codable, Sendable {
     /// The identifier in the outbox.
     let sent: EffectID
     let number: UInt64
-    let sender: KeyCalls.Sender
+    var sender: KeyCalls.Sender
     let outcome: EncodedOutcome
 }
 
 // The calls of one key for one receiver run in their order, in whichever shards they were left.
 extension ShardUpdate {
+    /// The time after which a call that its receiver has accepted no longer holds back later calls. A receiver that was restored or
+    /// repaired may have lost the call, and then never reports an outcome.
+    private static let outcomeDeadline = Duration.seconds(600)
+
     /// Puts an external effect into the outbox.
     func leave(effect: [UInt8], of sender: KeyCalls.Sender) {
         system.add(effect: effect, as: sender.id)
@@ -33,7 +37,7 @@ extension ShardUpdate {
                 call.awaited += 1
             } else if let pending = shard.work.calls.pending[earlier.number] {
                 if pending.held == nil, pending.keepsOutboxOrder { continue }
-                shard.work.calls.pending[earlier.number]?.followers.append(name)
+                try add(follower: name, to: earlier.number)
                 call.awaited += 1
             }
         }
@@ -46,10 +50,35 @@ extension ShardUpdate {
         return shard.work.calls.lastNumber
     }
 
-    /// Lets a call of another shard wait for a call of this shard, unless that call has run.
+    /// Lets a call wait for a call of this shard, unless that call has run.
     func add(follower: KeyCalls.Name, to number: UInt64) throws {
         guard shard.work.calls.pending[number] != nil else { return try release([follower]) }
         shard.work.calls.pending[number]?.followers.append(follower)
+        try planSweep()
+    }
+
+    private func planSweep() throws {
+        guard !exchange(&shard.work.calls.isSweepPlanned, with: true) else { return }
+        _ = try system.setTimer(ShardMethod.sweep.call(index), due: system.context.now + Self.outcomeDeadline)
+    }
+
+    /// Lets the followers of overdue calls go on.
+    func releaseOverdueCalls() throws {
+        shard.work.calls.isSweepPlanned = false
+        for (number, call) in shard.work.calls.pending where !call.followers.isEmpty {
+            guard let start = call.postponedAt,
+                Timestamp(nanoseconds: start) + Self.outcomeDeadline <= system.context.now
+            else {
+                try planSweep()
+                continue
+            }
+            shard.log?.error(
+                "later calls no longer wait for a call without an outcome",
+                because:
+                    "The receiver of \(call.sender.id) is suspended, or has lost the call in a restore or a repair.")
+            shard.work.calls.pending[number]?.followers = []
+            try release(call.followers)
+        }
     }
 
     /// Ends one wait of each of some calls, and puts those that wait for nothing else into the outbox.
@@ -75,6 +104,7 @@ extension ShardUpdate {
 
     /// Ends all waits, because a repair has dropped the messages that would end them.
     func releaseAllCalls() throws {
+        shard.work.calls.last = KeyTable()
         for (number, _) in shard.work.calls.pending {
             shard.work.calls.pending[number]?.awaited = 0
             shard.work.calls.pending[number]?.followers = []
@@ -103,7 +133,22 @@ extension ShardUpdate {
             shard.work.calls.last.removeValue(forKey: item)
         }
         if let error = system.skipError { throw error }
-        try runHandler(settlement)
+        do {
+            try runHandler(settlement)
+        } catch let error as LockstepError where error.code == .outboxFull && shard.scope.rollsBack {
+            try retry(settlement)
+        }
         if let failure = system.takeLeaveFailure() { throw failure }
+    }
+
+    /// Lets a timer bring an outcome again, because a full outbox has undone its handler.
+    private func retry(_ settlement: Settlement) throws {
+        var settlement = settlement
+        // The timer may run in another shard, where the call's number means nothing.
+        settlement.sender.receivers = []
+        let id = settlement.sender.id
+        let timer = KeyTimer(
+            due: 0, order: id.order, serial: id.serial, call: try ShardMethod.settle.call(settlement), otherKeys: [])
+        postpone(timer, as: KeyItem(owner: settlement.sender.keys[0], number: id.serial))
     }
 }

@@ -11,6 +11,8 @@ struct Firing: Codable, Sendable {
 extension ShardUpdate {
     /// The most timers that begin to fire in one update, so that other calls get their turn.
     private static let firingsPerWakeUp = 256
+    /// The pause of a refused timer doubles from one second to 256 seconds, so that a million such timers leave the shard time.
+    private static let doublingsMax = 8
 
     /// Makes sure that the group wakes the shard when its first timer is due.
     func planWakeUp() throws {
@@ -44,8 +46,31 @@ extension ShardUpdate {
     /// Runs a timer whose transaction has all its keys, unless the timer was cancelled or has run.
     func commit(_ firing: Firing) -> EncodedOutcome {
         guard let timer = timer(of: firing) else { return .result([]) }
-        shard.work.timers[firing.item] = nil
-        return firing.hasFailed ? .result([]) : runUnlessSkipped(timer.call)
+        set(nil, as: firing.item)
+        if firing.hasFailed { return .result([]) }
+        // Unlike the timer of a group, this timer can wait. So a full outbox may refuse it, as it refuses a task.
+        system.origin = .task
+        let runs = shard.scope.runs
+        let outcome = commit(timer.call)
+        let hasChangedNothing = shard.scope.runs == runs || shard.scope.rollsBack
+        guard hasChangedNothing, case .failure(let error) = outcome.answer, error.code == .outboxFull else {
+            return outcome
+        }
+        postpone(timer, as: firing.item)
+        return .result([])
+    }
+
+    /// Lets a call that a full outbox has refused run later.
+    func postpone(_ timer: KeyTimer, as item: KeyItem) {
+        var timer = timer
+        let refusals = timer.refusals ?? 0
+        timer.due = (system.context.now + .seconds(1 << min(refusals, Self.doublingsMax))).nanoseconds
+        timer.refusals = refusals + 1
+        set(timer, as: item)
+    }
+
+    func set(_ timer: KeyTimer?, as item: KeyItem) {
+        shard.work.timers.set(timer, as: item, isBorrowed: shard.borrowed.contains { $0.keys.contains(item.owner) })
     }
 
     /// Returns the transaction that removes the timer of a failed transaction. The failure may have returned the timer's loan
@@ -59,6 +84,6 @@ extension ShardUpdate {
     }
 
     private func timer(of firing: Firing) -> KeyTimer? {
-        shard.work.timers[firing.item].flatMap { $0.serial == firing.serial ? $0 : nil }
+        shard.work.timers.table[firing.item].flatMap { $0.serial == firing.serial ? $0 : nil }
     }
 }

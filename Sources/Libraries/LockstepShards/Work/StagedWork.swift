@@ -15,10 +15,13 @@ struct StagedWork {
 
 /// The keys to which the work of the running code belongs.
 struct WorkOwners {
-    /// The positions of the keys, in ascending order.
+    /// The positions of the keys, in the order of the method's parameters.
     let keys: [UInt64]
     /// The encoded key of a ``KeyedActor``.
     var actorKey: [UInt8]?
+
+    /// The positions in ascending order, each once.
+    var sortedKeys: [UInt64] { keys.sorted().withoutRepeats }
 
     /// Returns the name of a named timer in its table. Two keys may share a position, so the key itself is part of the name.
     func item(ofTimer name: String) -> KeyItem {
@@ -29,14 +32,14 @@ struct WorkOwners {
 extension ShardUpdate {
     /// Lets the work of a keyed method take effect.
     func commit(_ staged: StagedWork) throws {
-        for (item, timer) in staged.timers { shard.work.timers[item] = timer }
+        for (item, timer) in staged.timers { set(timer, as: item) }
         for step in staged.steps {
             switch step {
             case .call(let call): try leave(call)
             case .effect(let effect, let sender): leave(effect: effect, of: sender)
             case .change(let change, let encoded, let owners):
                 system.publishToGroup(change, to: nil)
-                for key in owners.keys { publish(encoded, for: key, actorKey: owners.actorKey) }
+                for key in owners.sortedKeys { publish(encoded, for: key, actorKey: owners.actorKey) }
             }
         }
         if !staged.timers.isEmpty { try planWakeUp() }

@@ -9,8 +9,14 @@ package protocol EffectOwner: AnyObject {
     /// The number of calls that wait outside the outbox, and count against its limit.
     var heldCalls: Int { get }
 
+    /// True if the actor has no code that can run without a key.
+    var needsKeys: Bool { get }
+
     /// Cancels the timer of a key; returns false if it is not pending.
     func cancel(_ timer: EffectID) -> Bool
+
+    /// Notes that a call has left the outbox, and waits in a shard of its receiver.
+    func notePostponed(_ id: EffectID, at time: Timestamp)
 
     /// Returns the call that brings an outcome to the keys of a call or an effect; nil if that work belongs to the group.
     func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall?

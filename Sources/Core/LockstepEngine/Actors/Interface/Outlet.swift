@@ -7,7 +7,7 @@ public struct Outlet: Sendable {
     }
 
     private let destination: Destination
-    /// The positions of the keys that the called method names.
+    /// The positions of the keys that the called method names, in the order of its parameters.
     package var keys: [UInt64] = []
 
     package init(_ system: LockstepSystem, due: Timestamp, name: String? = nil) {
@@ -94,6 +94,11 @@ extension LockstepSystem {
     package func add(effect: [UInt8], as id: EffectID) { withEffects { $0.outbox.add(effect: effect, at: id.place) } }
 
     // MARK: - For shards
+
+    /// Returns true if the group has a timer from before a version that calls one of some methods.
+    package func hasTimer(before version: UInt64, where isMeant: (_ method: UInt32) -> Bool) -> Bool {
+        withEffects { $0.timers.contains(before: version, where: isMeant) }
+    }
 
     /// Puts a call of an ``EffectOwner`` into the outbox, and returns its identifier there.
     package func add(callOfKeys call: OutgoingCall) throws -> EffectID {

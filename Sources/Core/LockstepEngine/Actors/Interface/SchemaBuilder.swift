@@ -11,6 +11,7 @@ public struct SchemaBuilder {
     private var effectDefaults = EffectDefaults()
     private var keyedMaps: [KeyedMapNames] = []
     private var calledActors: [Any.Type] = []
+    private var variables = ActorVariables()
     private var migrationLevels: [Int] = []
 
     /// Creates an empty schema for an actor type at a level.
@@ -82,8 +83,22 @@ public struct SchemaBuilder {
     /// Adds an actor that updates call by type and name.
     public mutating func add(called actor: Any.Type) { calledActors.append(actor) }
 
-    /// Adds the name and the type that a variable of an actor by key had before a migration.
-    public mutating func add(property name: String, of type: Any.Type) { properties[name] = describer.describe(type) }
+    /// Adds a variable of an actor by key.
+    ///
+    /// - Parameter former: Each former name, the oldest first, with the level that has replaced it.
+    public mutating func add(variable name: String, former: [(name: String, level: Int)]) {
+        // The keyed map of the actors says whether their migrations are reversible.
+        variables.names.append(
+            KeyedMapNames(name, former: former.map { .init($0.name, before: $0.level, isReversible: true) }))
+    }
+
+    /// Adds the initial value of a variable of an actor by key.
+    public mutating func add<Value>(initialValue value: Value?, of name: String) {
+        // The compiler has reported a type that is not `Codable`.
+        guard let value = value as? any Encodable else { return }
+        // A standard collection and a replicated collection have one encoding, but different hashes.
+        variables.initialValues[name] = FNV1a.hash64(TypeDescriber.encoded(value) ?? [])
+    }
 
     /// Adds a ``Migration(to:)``.
     public mutating func add(migrationTo level: Int) { migrationLevels.append(level) }
@@ -106,6 +121,7 @@ public struct SchemaBuilder {
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
         schema.local.calledActors = calledActors
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
+        schema.variables = variables.names.isEmpty ? nil : variables
         schema.migrationLevels = migrationLevels.isEmpty ? nil : migrationLevels
         return schema
     }

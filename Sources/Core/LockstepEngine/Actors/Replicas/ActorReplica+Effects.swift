@@ -91,8 +91,11 @@ extension ActorReplica {
 
     /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
-        if case .redirected = outcome { return }
         let id = EffectID(group: system.group, place: place)
+        if case .redirected = outcome {
+            system.effectOwner?.notePostponed(id, at: system.context.now)
+            return
+        }
         if driver.runsEffects, let failure = EffectFailure(id, outcome) {
             // A typed error is an answer that the actor may expect.
             logger.log(
@@ -100,6 +103,8 @@ extension ActorReplica {
                 metadata: ["effect": "\(failure)"])
         }
         guard !settleWithKeys(outcome, of: id, on: actor), system.skipError == nil else { return }
+        // The call is of a former history of the group, so no key waits for its outcome.
+        if system.effectOwner?.needsKeys == true { return }
         actor.handle(outcome, of: id)
         system.logLeaveFailure()
     }
@@ -121,9 +126,11 @@ extension ActorReplica {
     }
 
     package func driveEffects() -> Int64? {
+        let heldCalls = system.effectOwner?.heldCalls ?? 0
         system.withEffects { effects in
-            guard effects.outbox.callCount >= Throttle.callsMax || queue.throttle.isClosed else { return }
-            queue.throttle.note(calls: effects.outbox.callCount, progress: effects.outbox.callsDone)
+            let calls = effects.outbox.callCount + heldCalls
+            guard calls >= Throttle.callsMax || queue.throttle.isClosed else { return }
+            queue.throttle.note(calls: calls, progress: effects.outbox.callsDone)
         }
         guard driver.runsEffects, !counts.value.isHeld else { return nil }
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
