@@ -96,20 +96,6 @@ public struct UpdateContext: Sendable {
     }
 }
 
-/// The caller of an update that runs later, perhaps in another shard.
-@Wire
-package struct CallerContext: Codable, Sendable {
-    package var client: SessionKey?
-    let member: LoggedView.Member
-    let rank: Int
-}
-
-extension CallerContext {
-    init(_ member: ClusterView.Member, client: SessionKey? = nil) {
-        self.init(client: client, member: LoggedView.Member(member, isReplica: true), rank: member.rank)
-    }
-}
-
 extension UpdateContext {
     /// The ``client`` and the ``caller`` of the running update.
     package var callerContext: CallerContext { CallerContext(caller, client: client) }
