@@ -1,3 +1,6 @@
+import LockstepFabric
+import Synchronization
+
 /// Executes clients' requests on a member.
 package struct ClientRequestHandler: Sendable {
     let node: String
@@ -13,6 +16,7 @@ package struct ClientRequestHandler: Sendable {
     /// Begins a request. Returns when the request has its place in the order, and calls `reply` when it is done.
     func begin(_ request: ClientRequest, as number: UInt64, _ reply: @escaping Reply) async {
         do {
+            try await checkRestored(for: request)
             switch request {
             case .open(let group, let nonce, let timeout, let schema, let identity):
                 let channel = try registry.channel(to: group)
@@ -126,6 +130,22 @@ package struct ClientRequestHandler: Sendable {
             } catch {
                 reply(.refusal(number, because: error))
             }
+        }
+    }
+
+    /// Refuses a request that would wait until this replica has its state, so that the client asks another member.
+    private func checkRestored(for request: ClientRequest) async throws {
+        if case .schema = request { return }
+        let channel = try registry.channel(to: request.group)
+        // A replica with an open ring has its state, so a usual request need not ask the poller.
+        guard channel.options.durability != .inMemory, channel.options.sends, !request.isLocal,
+            channel.queue.state.withLock({ $0.ring == nil })
+        else { return }
+        let progress: String? = try await channel.onPoller { loop, shard in
+            .some(loop.shards.value[shard]?.value.backlog == nil ? nil : loop.progress(of: channel.group))
+        }
+        if let progress {
+            throw LockstepError(.notExecuted, "The member \"\(node)\" did not run the call. \(progress)")
         }
     }
 

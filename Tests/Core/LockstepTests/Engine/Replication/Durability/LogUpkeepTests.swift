@@ -161,7 +161,7 @@ struct LogUpkeepTests {
             try await first.put(Turnstile.Token(latch: cluster.name))
             try await first.group.takeSnapshot()
             await cluster.crash()
-            Turnstile.Token.closedLatch.withLock { $0 = cluster.name }
+            Turnstile.Token.closedLatches.withLock { $0.append(cluster.name) }
             let second = try await host()
             defer { Latch.named(cluster.name).open() }
             while try await second.group.status().load == nil {}
@@ -178,28 +178,4 @@ struct LogUpkeepTests {
             await client.close()
         }
     }
-}
-
-/// An actor whose snapshot cannot be decoded until a test opens a latch.
-@Replicated
-distributed actor Turnstile {
-    struct Token: Codable {
-        static let closedLatch = Mutex<String?>(nil)
-
-        let latch: String
-
-        init(latch: String) { self.latch = latch }
-
-        init(from decoder: any Decoder) throws {
-            let latch = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .latch)
-            if Self.closedLatch.withLock({ $0 == latch }) { Latch.named(latch).pass() }
-            self.latch = latch
-        }
-    }
-
-    private var tokens: [Token] = []
-
-    distributed func put(_ token: Token) { tokens.append(token) }
-
-    @Query distributed func count() -> Int { tokens.count }
 }
