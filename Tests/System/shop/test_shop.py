@@ -38,6 +38,7 @@ class Shop:
         self.ports = dict(zip(NAMES, free_ports(len(NAMES)), strict=True))
         self.programs = dict.fromkeys(NAMES, built("Shop"))
         self.members = {}
+        self.is_given_up = False
 
     def start(self, *names):
         for name in names:
@@ -76,6 +77,7 @@ class Shop:
         """Repeats a request at random members until one of them answers."""
 
         def attempt():
+            assert not self.is_given_up, "the test has failed elsewhere"
             with contextlib.suppress(OSError, http.client.HTTPException), self.response(random.choice(NAMES), method, path, body) as answer:
                 text = answer.read()
                 assert answer.status in (200, 202, 503), f"{path}: {answer.status} {text}"
@@ -138,7 +140,8 @@ def step(title):
     print(f"{title}: {time.monotonic() - start:.1f} s", flush=True)
 
 
-def load(action, pause):
+@contextlib.contextmanager
+def load(shop, action, pause):
     """Repeats an action in a thread. Its error is printed at once, because a later failure of the test would hide that error."""
 
     def act():
@@ -148,7 +151,12 @@ def load(action, pause):
             traceback.print_exc()
             raise
 
-    return repeating(act, pause)
+    with repeating(act, pause):
+        try:
+            yield
+        except BaseException:
+            shop.is_given_up = True
+            raise
 
 
 def watch_a_cart(shop, customers):
@@ -164,8 +172,8 @@ def run_faults(shop, customers):
     [gift_cart] = customers.take_idle(1)
     # The load grows with the shop, so that a debug build can run a small shop.
     batch = max(4, len(customers.carts) // 2000)
-    with load(customers.check_out, pause=0.1):
-        with load(lambda: customers.fill(new=batch, old=batch), pause=1):
+    with load(shop, customers.check_out, pause=0.1):
+        with load(shop, lambda: customers.fill(new=batch, old=batch), pause=1):
             for name in NAMES:
                 with step(f"kill {name}"):
                     customers.wait_for_checkouts()
