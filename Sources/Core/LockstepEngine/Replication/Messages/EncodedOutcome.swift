@@ -28,7 +28,9 @@ package enum EncodedOutcome: Codable, Sendable, Hashable {
                 return
             }
             // An error that kept the method from running has a code of its own.
-            let code = (error.cause as? LockstepError)?.code ?? error.code
+            let cause = error.cause as? LockstepError ?? error
+            // Only the code travels, so it must not claim that a method has had no effect.
+            let code = cause.mayHaveRun == LockstepError(cause.code, "").mayHaveRun ? cause.code : .methodThrew
             self = .failed(code: code.description, message: message)
         }
     }

@@ -92,6 +92,14 @@ struct EffectLimitTests {
         }
     }
 
+    @Test("A caller in another process learns that a method has run before its request failed")
+    func remoteFailure() throws {
+        var failure = LockstepError(.encodingFailed, "An effect cannot be encoded.")
+        failure.followsAnEffect = true
+        let error = #expect(throws: LockstepError.self) { try EncodedOutcome(EncodedAnswer(failure: failure)).value }
+        #expect(error?.mayHaveRun == true)
+    }
+
     @Test("A value that cannot be encoded fails its own call and no later call")
     func reportsEncoding() async throws {
         try await withMailroom { mail in
