@@ -76,7 +76,16 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, `encodingFailed`
     ///   if an entry cannot move, or the errors of ``verify()``.
     public func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
-        try await groups.withControl(within: timeout) { try await $0.resize(to: count, progress: progress) }
+        // A client's query fails when its member dies, and the resize goes on meanwhile.
+        var attemptsLeft = 3
+        while true {
+            attemptsLeft -= 1
+            do {
+                return try await groups.withControl(within: timeout) {
+                    try await $0.resize(to: count, progress: progress)
+                }
+            } catch let error as LockstepError where error.code == .noAnswer && attemptsLeft > 0 {}
+        }
     }
 
     /// Checks that each slot has exactly one owner, and that no message between two shards was lost. Calls go on meanwhile.

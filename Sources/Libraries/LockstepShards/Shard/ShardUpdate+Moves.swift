@@ -11,7 +11,7 @@ extension ShardUpdate {
 
     /// Checks whether the entries of the first of some slots can move.
     func checkMove(of slots: Range<Int>) throws -> MoveCheck {
-        try checkEarlyTimers()
+        try checkEarlyWork()
         var unchecked = slots.clamped(to: Slot.all)
         var work = KeyedMapVisit(.check)
         work.entriesLeft = Self.checkEntries
@@ -25,15 +25,16 @@ extension ShardUpdate {
         return MoveCheck(unchecked: unchecked, obstacle: work.obstacle)
     }
 
-    /// Throws while the shard has timers of keyed methods that would stay behind, so that their keys could no longer cancel them.
-    private func checkEarlyTimers() throws(LockstepError) {
+    /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its
+    /// later calls could pass such a call.
+    private func checkEarlyWork() throws(LockstepError) {
         lazy var keyed = shard.keyedMethods()
-        guard system.hasTimer(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
+        guard system.hasWork(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
             return
         }
         throw LockstepError(
             .unsupported,
-            "Shard \(index) of \"\(family)\" has timers from Lockstep 0.1.0, which cannot move with their keys. Resize after they have run, or cancel them and set them again."
+            "Shard \(index) of \"\(family)\" has timers or calls from Lockstep 0.1.0, which cannot move with their keys. Resize after they have run, or cancel the timers and set them again."
         )
     }
 

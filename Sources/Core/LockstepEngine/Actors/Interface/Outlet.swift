@@ -95,9 +95,9 @@ extension LockstepSystem {
 
     // MARK: - For shards
 
-    /// Returns true if the group has a timer from before a version that calls one of some methods.
-    package func hasTimer(before version: UInt64, where isMeant: (_ method: UInt32) -> Bool) -> Bool {
-        withEffects { $0.timers.contains(before: version, where: isMeant) }
+    /// Returns true if the group has a call, or a timer of one of some methods, from before a version.
+    package func hasWork(before version: UInt64, where isMeant: (_ method: UInt32) -> Bool) -> Bool {
+        withEffects { $0.outbox.hasCall(before: version) || $0.timers.contains(before: version, where: isMeant) }
     }
 
     /// Puts a call of an ``EffectOwner`` into the outbox, and returns its identifier there.

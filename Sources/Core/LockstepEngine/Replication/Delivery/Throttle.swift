@@ -15,6 +15,10 @@ package final class Throttle: Sendable {
         var gate: PendingReply?
         var progress: UInt64 = 0
         var idleTicks = 0
+        /// The fewest calls that a finished call has left since the throttle closed.
+        var fewestCalls = Int.max
+        /// The number of calls from which progress closes the throttle again, after it has opened for lack of progress.
+        var retryCalls = 0
         var isTicking = false
     }
 
@@ -28,15 +32,21 @@ package final class Throttle: Sendable {
     /// - Parameter progress: A number that changes whenever a call leaves the outbox.
     func note(calls: Int, progress: UInt64) {
         let (passed, startsTicking) = state.withLock { state -> (PendingReply?, Bool) in
-            if progress != state.progress {
-                state.progress = progress
-                state.idleTicks = 0
+            if exchange(&state.progress, with: progress) != progress {
+                // The calls for healthy targets come and go. Only an outbox that shrinks shows that the backlog's target is up.
+                let isShrinking = calls < state.fewestCalls
+                let isRetryDue = state.gate == nil && calls >= state.retryCalls
+                if isShrinking || isRetryDue { state.idleTicks = 0 }
+                state.fewestCalls = min(state.fewestCalls, calls)
             }
+            if state.gate != nil { state.retryCalls = calls + Self.callsMax }
             if calls <= Self.callsMax / 2 { return (open(&state), false) }
             guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.idleTicksMax else {
                 return (nil, false)
             }
             state.gate = PendingReply(onCancel: .waitsOn)
+            state.fewestCalls = .max
+            state.retryCalls = calls + Self.callsMax
             closed.store(true, ordering: .relaxed)
             return (nil, !exchange(&state.isTicking, with: true))
         }

@@ -237,5 +237,15 @@ struct ForwardedResultTests {
         #expect(!throttle.isClosed)
         throttle.note(calls: 2 * Throttle.callsMax, progress: 3)
         #expect(throttle.isClosed)
+
+        // The calls for another target go on, while the backlog stays.
+        var progress: UInt64 = 4
+        while throttle.isClosed {
+            throttle.note(calls: 2 * Throttle.callsMax, progress: progress)
+            progress += 1
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        throttle.note(calls: 2 * Throttle.callsMax, progress: progress)
+        #expect(!throttle.isClosed)
     }
 }

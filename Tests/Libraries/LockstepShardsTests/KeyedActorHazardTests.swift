@@ -1,0 +1,198 @@
+import Foundation
+import LockstepShards
+import LockstepTesting
+import Testing
+
+@testable import LockstepEngine
+
+@Replicated(key: Int.self)
+distributed actor Payer: ResultAware {
+    private var received = 0
+    private var outcomes = 0
+    private var lastKey = 0
+
+    distributed func receive() { received += 1 }
+
+    distributed func send(to others: [Int]) {
+        for other in others { call(Payer.self, "payees", key: other).receive() }
+    }
+
+    distributed func planGifts(_ count: Int, to other: Int) {
+        for _ in 0..<count { after(.zero).give(to: other) }
+    }
+
+    @Keyed(by: "other")
+    distributed func give(to other: Int) { withActor(other) { $0.received += 1 } }
+
+    @Query distributed func counts() -> [Int] { [received, outcomes] }
+
+    func effectSucceeded(_ result: EffectResult) {
+        outcomes += 1
+        lastKey = key
+    }
+}
+
+@Replicated
+distributed actor Offers {
+    private var timers = KeyedMap<Int, EffectID>()
+
+    @Keyed(by: "seller", "buyer")
+    distributed func offer(_ seller: Int, _ buyer: Int) { timers[seller] = after(.seconds(600)).lapse(seller, buyer) }
+
+    @Keyed(by: "seller", "buyer")
+    distributed func lapse(_ seller: Int, _ buyer: Int) { timers[seller] = nil }
+
+    @Keyed(by: "seller")
+    distributed func withdraw(_ seller: Int) -> Bool { timers[seller].map { cancel($0) } ?? false }
+}
+
+/// Reports the outcome of a call that a former history of a group has made.
+@Replicated
+distributed actor LateReceiver {
+    distributed func answer(_ group: GroupID) throws {
+        let id = EffectID(group: group, place: EffectID.Place(version: 7, index: 0))
+        try actorSystem.complete(ReturnAddress(id: id, wantsResult: true), with: .result([]))
+    }
+}
+
+enum Plain {
+    @Replicated(key: UUID.self, level: 2)
+    distributed actor Purse {
+        @Migrated(from: "age", at: 2, up: { (age: Int) in age }, down: { $0 })
+        private var years = 0
+        private var euros = 100
+
+        distributed func add(_ amount: Int) -> Int {
+            euros += amount
+            return euros
+        }
+
+        @Keyed(by: "other") @Query
+        distributed func sum(with other: UUID) -> Int { euros + withActor(other) { $0.euros } }
+    }
+}
+
+enum Extended {
+    @Replicated(key: UUID.self, level: 3)
+    distributed actor Purse {
+        @Migrated(from: "age", at: 2, up: { (age: Int) in age }, down: { $0 })
+        private var years = 0
+        private var euros = 100
+        private var currency = "EUR"
+
+        init(gift: Int, actorSystem: LockstepSystem) {
+            self.actorSystem = actorSystem
+            euros = gift
+        }
+
+        distributed func add(_ amount: Int) -> Int {
+            euros += amount
+            return euros
+        }
+    }
+}
+
+@Suite("Actors by key with restarts, releases and limits", .timeLimit(.minutes(2)))
+struct KeyedActorHazardTests {
+    private let durable = GroupOptions(durability: .everyMember)
+
+    private func host(_ name: GroupID, on cluster: TestCluster, isDurable: Bool = false) async throws -> Payer.Sharded {
+        try await cluster["a"].host(
+            name, shards: 2, options: isDurable ? durable : GroupOptions(),
+            { Payer(actorSystem: $0) })
+    }
+
+    @Test("An outcome for a call that the shard does not know runs no handler")
+    func strayOutcome() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let payers = try await host("payers", on: cluster)
+            let receiver = try await cluster["a"].host("receiver") { LateReceiver(actorSystem: $0) }
+            try await receiver.answer("payers/0")
+            try await waitUntil { try await receiver.group.status().outbox == 0 }
+            #expect(try await payers.count == 0)
+        }
+    }
+
+    @Test("A call that its receiver has lost does not hold the later calls for ever")
+    func lostCall() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let payers = try await host("payers", on: cluster, isDurable: true)
+            let payees = try await host("payees", on: cluster)
+            // The transactions of these timers keep the slot of the key 2 busy, so the call is postponed.
+            try await payees[2].planGifts(1000, to: 1)
+            try await waitUntil { try await payees[1].counts()[0] > 2 }
+            try await payers[2].send(to: [2])
+            try await waitUntil { try await payers.shards.shard(0).group.status().outbox == 0 }
+            try await payers[2].receive()
+            try await cluster.restart()
+            let laterPayers = try await host("payers", on: cluster, isDurable: true)
+            let laterPayees = try await host("payees", on: cluster)
+            try await laterPayers[2].send(to: [2, 3])
+            try await waitUntil { try await laterPayees[3].counts()[0] == 1 }
+            try await cluster.advanceClock(by: .seconds(86_400))
+            #expect(try await laterPayees[2].counts()[0] == 1)
+        }
+    }
+
+    @Test("A timer that waits for its keys does not fire again after each loan")
+    func waitingTimers() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let payers = try await host("payers", on: cluster)
+            try await payers[2].planGifts(100, to: 1)
+            try await waitUntil { try await payers[1].counts()[0] == 100 }
+            try await payers[2].receive()
+            #expect(try await payers.shards.shard(1).group.status().updates < 1000)
+        }
+    }
+
+    @Test("A timer belongs to the first key of its call")
+    func ownerOfTimer() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let offers = try await cluster["a"].host("offers", shards: 1) { Offers(actorSystem: $0) }
+            for seller in 0..<20 {
+                try await offers.offer(seller, seller + 100)
+                #expect(try await offers.withdraw(seller))
+            }
+        }
+    }
+
+    @Test("An initializer that changes a variable is refused")
+    func changedInitialValue() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let error = await #expect(throws: LockstepError.self) {
+                try await cluster["a"].host("purses", shards: 1) { Extended.Purse(gift: 0, actorSystem: $0) }
+            }
+            #expect(error?.code == .invalidConfiguration)
+        }
+    }
+
+    @Test("The audit reports no difference while a release adds a variable")
+    func addedVariable() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            var options = GroupOptions()
+            options.auditInterval = 4
+            let old = try await cluster.host("purses", shards: 1, options: options) { Plain.Purse(actorSystem: $0) }
+            _ = try await cluster.upgrade(old) {
+                Extended.Purse(gift: 100, actorSystem: $0)
+            } afterEach: { node, new in
+                for _ in 0..<300 { _ = try await new[node][UUID()].add(1) }
+                #expect(try await new[node].shards.shard(0).group.status().divergence == nil)
+            }
+        }
+    }
+
+    @Test("A reference with a key of another type gives the right answer or an error")
+    func keyOfAnotherType() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let purses = try await cluster["a"].host("purses", shards: 4) { Plain.Purse(actorSystem: $0) }
+            var wrong = 0
+            for id in (0..<20).map({ _ in UUID() }) {
+                _ = try await purses[id].add(5)
+                let name = ActorID("purses", key: id.uuidString)
+                let purse = try Plain.Purse.resolve(id: name, using: purses.shards.actorSystem)
+                if let sum = try? await purse.sum(with: UUID()), sum != 205 { wrong += 1 }
+            }
+            #expect(wrong == 0)
+        }
+    }
+}
