@@ -257,7 +257,7 @@ private final class ScriptedMember {
             case .request(let number, .keep):
                 keeps += 1
                 confirm(number)
-            case .request(let number, .watch(_, let session, _, _)):
+            case .request(let number, .watch(_, let session, _)):
                 watches.insert(session)
                 confirm(number)
             case .unwatch(let session): watches.remove(session)
