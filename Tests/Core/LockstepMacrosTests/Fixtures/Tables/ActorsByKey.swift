@@ -79,6 +79,7 @@ func useLikeOneGroup(_ node: Node, _ client: Client) async throws {
 
 // Forms of an actor by key that must compile without a diagnostic.
 
+/// An actor that other modules can call.
 @Replicated(key: String.self)
 public distributed actor PublicByKey {
     private struct Line: Codable { var count = 0 }
@@ -89,13 +90,16 @@ public distributed actor PublicByKey {
     private var lines: [Line] = []
     private var phase = Phase.open
     private var last: Line?
+    /// A variable whose initial value is a static property.
     public private(set) var room = limit
 
+    /// An update.
     public distributed func add() { lines.append(Line()) }
 
     @Query distributed func count() -> Int { lines.count }
 
     #if os(Linux)
+        /// A conditional update.
         public distributed func pay() { phase = .paid }
     #else
         distributed func pay(_ amount: Missing) {}
