@@ -17,6 +17,9 @@ extension ReplicatedSortedMap where Key == KeyItem {
 }
 
 extension KeyedMapVisit {
+    /// The number of items of each table that a part of a move has room for, beside its entries.
+    private static let itemsPerPart = 32
+
     /// The items that have left a table, and then those that have entered it.
     typealias TableChanges<Value> = (removed: [(KeyItem, Value)], added: [(KeyItem, Value)])
 
@@ -42,17 +45,17 @@ extension KeyedMapVisit {
 
     /// Returns the chosen items up to the limits, and encodes them unless the work only removes them.
     private mutating func choose<Value>(from table: KeyTable<Value>, named name: String) -> [(KeyItem, Value)] {
-        if let entriesByMap { entriesLeft = entriesByMap[name, default: 0] }
+        // Items are small and many, so a part that is full of entries still takes some along. Otherwise a move needs many more parts.
+        let itemsMax = entriesByMap.map { $0[name, default: 0] } ?? max(entriesLeft, Self.itemsPerPart)
         var items: [(KeyItem, Value)] = []
         var bytes: [UInt8] = []
         for (item, value) in chosen.map(table.items(of:)).joined() {
-            guard entriesLeft > 0, bytes.count < bytesLeft else {
+            guard items.count < itemsMax, bytes.count < bytesLeft else {
                 isComplete = false
                 break
             }
             if work != .remove { bytes += WireWriter.bytes(ofPlain: item) + WireWriter.bytes(ofPlain: value) }
             items.append((item, value))
-            entriesLeft -= 1
         }
         if !bytes.isEmpty { note(bytes, count: items.count, named: name) }
         return items
