@@ -86,12 +86,20 @@ extension StateCollection {
     }
 
     /// Reads a collection of this type's shape.
-    public init(wire reader: inout WireReader) throws {
+    public init(wire reader: inout WireReader) throws { try self.init(wire: &reader) { try $0.add(from: &$1) } }
+
+    /// Reads a collection with a form of ``add(from:)`` that the compiler has specialized for the caller's types.
+    package init(wire reader: inout WireReader, adding addNext: (inout Self, inout WireReader) throws -> Bool) throws {
         self.init()
         let start = reader.offset
         switch (try reader.readPresentHead(), Self.shape) {
         case (.array(let count), .array), (.set(let count), .set), (.map(let count), .map):
-            try reader.readContents { for _ in 0..<count { try addNew(from: &$0) } }
+            try reader.readContents { reader in
+                for _ in 0..<count {
+                    let offset = reader.offset
+                    guard try addNext(&self, &reader) else { throw WireError.unordered(offset: offset) }
+                }
+            }
         case (.bytes(let count), .array): for byte in try reader.readRaw(count) { try add(byte: byte) }
         case (let head, let shape):
             throw reader.unexpected(head, expected: "a value of the kind \(shape.tag)", at: start)

@@ -34,7 +34,8 @@ public struct KeyedMapList: Sendable {
     /// Brings the maps of a snapshot to their present forms.
     func migrate(_ reader: inout StateReader) throws {
         for migration in migrations.values.joined() {
-            try reader.migrate(to: migration.former.level, migration.name, migration.migrate)
+            try reader.migrate(
+                to: migration.former.level, migration.name, fromMap: migration.former.name, migration.migrate)
         }
     }
 

@@ -6,8 +6,10 @@ protocol KeyedMigration: Sendable {
     /// The name of the map after the migration.
     var name: String { get }
 
-    /// Adds the migrated map to a snapshot that has the former map.
-    func migrate(_ state: inout SavedState) throws
+    /// Returns the encoded entries of a snapshot's former map as entries of the migrated map.
+    ///
+    /// - Throws: `schemaMismatch` for a value that could not travel to a shard of the former release.
+    func migrate(_ entries: [UInt8]) throws -> [UInt8]
 
     /// Returns entries of the former map as entries of the migrated map.
     func upgrade(_ entries: MapEntries) throws -> MapEntries
@@ -27,15 +29,12 @@ struct ValueMigration<Key: ShardKey, Old: Codable & Sendable, New: Codable & Sen
 
     var formerType: any Sendable.Type { KeyedMap<Key, Old>.self }
 
-    func migrate(_ state: inout SavedState) throws {
-        guard let old = try state.read(former.name, as: KeyedMap<Key, Old>.self) else { return }
-        var new = KeyedMap<Key, New>()
-        for (key, value) in old {
+    func migrate(_ entries: [UInt8]) throws -> [UInt8] {
+        try convert(MapEntries(name: former.name, bytes: entries), to: name) { (key, value: Old) -> New in
             let migrated = up(value)
             if let down, let error = try loss(of: migrated, sentAs: down(migrated), for: key) { throw error }
-            new[key] = .some(migrated)
-        }
-        try state.write(new, named: name)
+            return migrated
+        }.bytes
     }
 
     func upgrade(_ entries: MapEntries) throws -> MapEntries {

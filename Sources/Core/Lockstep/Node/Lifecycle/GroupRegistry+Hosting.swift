@@ -135,12 +135,13 @@ extension GroupRegistry {
             )
         }
         let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
+        let wasDecoded = node.decodedGroups.withLock { $0.remove(group) != nil }
         let log = try await NodeLog.read(within: node.loadTimeout) {
             let log = try GroupLog(
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
                 signing: channel.options.signing.map { LogSigning($0, using: .swiftCrypto) }, in: node
             ) {
-                try ActorReplica<Replica>.read($0.open(), into: makeAnother())
+                if !wasDecoded { try ActorReplica<Replica>.read($0.open(), into: makeAnother()) }
             }
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log
@@ -165,6 +166,7 @@ extension GroupRegistry {
                 try ActorReplica<Replica>.read($0.open(), into: make(LockstepSystem(self, hosting: group)))
             }
         }
+        _ = node.decodedGroups.withLock { $0.insert(group) }
     }
 
     /// Returns the means to make replicas of an actor that run only logs.

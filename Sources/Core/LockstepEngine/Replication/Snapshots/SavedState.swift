@@ -31,6 +31,16 @@ public struct SavedState: Sendable {
         }
     }
 
+    /// Returns a collection whose elements `add` reads; nil if there is no such property.
+    func read<Value: StateCollection>(_ name: String, adding add: (inout Value, inout WireReader) throws -> Bool) throws
+        -> Value?
+    {
+        try withBytes(of: name) { bytes in
+            var reader = WireReader(bytes)
+            return try Self.decoding(name) { try Value(wire: &reader, adding: add) }
+        }
+    }
+
     /// Sets a property, which need not exist yet and may have had another type.
     ///
     /// - Throws: ``LockstepError/Code/unsupported`` for a `KeyedMap` of a shard, or any error from encoding the value.

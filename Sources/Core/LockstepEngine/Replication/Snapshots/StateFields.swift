@@ -2,7 +2,7 @@
 struct StateFields {
     private var chunks: StateChunkReader
     /// The properties that have been skipped.
-    private(set) var kept = SavedState()
+    var kept = SavedState()
     /// The next property, once its name has been read.
     private var next: Field?
     private var hasEnded = false
@@ -66,7 +66,8 @@ struct StateFields {
     /// Keeps the property that comes next for later.
     mutating func keep() throws {
         let (name, bytes) = try take { field, chunks in (field.name, try chunks.readEncoded(field.head)) }
-        kept.put(bytes, named: name)
+        // The result of a migration replaces a property of the same name.
+        if !kept.has(name) { kept.put(bytes, named: name) }
     }
 
     private mutating func take<Value>(_ body: (Field, inout StateChunkReader) throws -> Value) throws -> Value {

@@ -64,8 +64,39 @@ public struct StateReader: Sendable {
             }
         saved.keyedMaps = keyedMaps
         defer { source = .saved(saved) }
+        try naming(name, to: level) { try migration(&saved) }
+    }
+
+    /// Adds the map `name` with the converted entries of a former map, if the snapshot is of a lower level and has that map.
+    ///
+    /// The maps stay encoded, and the properties that follow the former map stay in the stream.
+    ///
+    /// - Parameter convert: Converts encoded keys and values, which come in turn. It must keep the keys and their order.
+    package mutating func migrate(
+        to level: Int, _ name: String, fromMap formerName: String, _ convert: ([UInt8]) throws -> [UInt8]
+    ) throws {
+        guard self.level < level, let former = try bytes(of: formerName) else { return }
+        let migrated = try naming(name, to: level) {
+            let headSize = try former.withUnsafeBytes { bytes in
+                var reader = WireReader(bytes)
+                let head = try reader.readHead()
+                guard case .map = head else { throw reader.unexpected(head, expected: "a map", at: 0) }
+                return reader.offset
+            }
+            return try Array(former[..<headSize]) + convert(Array(former[headSize...]))
+        }
+        switch source {
+        case .saved(var saved):
+            saved.put(migrated, named: name)
+            source = .saved(saved)
+        case .stream(let stream): stream.put(migrated, named: name)
+        }
+    }
+
+    /// Runs a migration, and names it in any error.
+    private func naming<Value>(_ name: String, to level: Int, _ migration: () throws -> Value) throws -> Value {
         do {
-            try migration(&saved)
+            return try migration()
         } catch {
             throw LockstepError(
                 .decodingFailed,
@@ -99,7 +130,13 @@ public struct StateReader: Sendable {
     func read<Value: StateCollection>(
         _ name: String, or current: Value, adding add: (inout Value, inout WireReader) throws -> Bool
     ) throws -> Value {
-        try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
+        let kept =
+            switch source {
+            case .saved(let saved): saved
+            case .stream(let stream): stream.kept
+            }
+        if let value = try kept.read(name, adding: add) { return value }
+        return try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
             guard head.tag == Value.shape.tag else { return nil }
             var value = Value()
             try chunks.read(head.count) { reader in
@@ -121,17 +158,20 @@ public struct StateReader: Sendable {
         return value ?? current
     }
 
+    /// Returns the encoded value of a property; nil if the snapshot lacks it.
+    private func bytes(of name: String) throws -> [UInt8]? {
+        switch source {
+        case .saved(let saved): try saved.withBytes(of: name) { Array($0) }
+        case .stream(let stream): try stream.bytes(of: name)
+        }
+    }
+
     /// Checks a property that cannot be assigned.
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property, if the snapshot has another value.
     public func check<Value: Codable & Sendable>(_ current: Value, named name: String) throws {
         let bytes = try WireWriter.bytes(of: current)
-        let given: [UInt8]? =
-            switch source {
-            case .saved(let saved): try saved.withBytes(of: name) { Array($0) }
-            case .stream(let stream): try stream.bytes(of: name)
-            }
-        guard let given, given != bytes else { return }
+        guard let given = try self.bytes(of: name), given != bytes else { return }
         throw LockstepError(
             .decodingFailed,
             """

@@ -35,6 +35,12 @@ final class StateStream: Sendable {
         }
     }
 
+    /// The properties that have arrived before they were requested, or that a migration has added.
+    var kept: SavedState { state.withLock { $0.kept } }
+
+    /// Adds a property with an encoded value.
+    func put(_ bytes: [UInt8], named name: String) { state.withLock { $0.kept.put(bytes, named: name) } }
+
     /// Waits for the rest of the state, and returns the kept properties.
     func gather() throws -> SavedState {
         try state.withLock { state in

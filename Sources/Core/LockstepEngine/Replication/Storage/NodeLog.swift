@@ -21,6 +21,8 @@ package final class NodeLog: Sendable {
     let proxyVotes = ProxyVotes()
     /// The groups whose next recovery may lose updates. An operator's consent counts for one start only.
     package let acceptedLosses: Mutex<Set<String>>
+    /// The groups that are about to be hosted, and whose snapshots this release has already been able to decode.
+    package let decodedGroups = Mutex<Set<GroupID>>([])
     /// The bytes written since the start, with padding.
     package let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.
