@@ -108,12 +108,15 @@ struct ShardSetup: Sendable {
     init(_ random: inout SeededRandom, injectedBug: ShardBug?) {
         firstCount = random.pick(1...ShardWorkload.shardsMax)
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
-        replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
+        let usualReplicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
+        // The oldest replica sends a shard's messages, so with several replicas a new release seldom sends to an old release.
+        replicas = injectedBug == .newFormEarly ? 1 : usualReplicas
         let way: Upgrade = durable != nil && random.oneIn(2) ? .atRestart : .rolling
         let upgrades = random.oneIn(2)
         switch injectedBug {
         case nil: upgrade = upgrades ? way : nil
-        case .noMigration, .newFormEarly, .ownParts: upgrade = way
+        case .noMigration, .ownParts: upgrade = way
+        case .newFormEarly: upgrade = .rolling
         // An upgrade makes a run several times longer, and the other bugs need none.
         default: upgrade = nil
         }

@@ -143,7 +143,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
         while isAlive, !world.isHealed {
             do {
                 switch world.random.pick(0...15) {
-                case 0...6: try await add(handle, count: world.random.pick(1...3))
+                case 0...5: try await add(handle, count: world.random.pick(1...3))
+                case 6: try await raceWithLoan(handle)
                 case 7: try await setTimer(handle)
                 case 8: try await leaveCalls(handle)
                 case 9...12: try await read(someKeys(), handle)
@@ -181,6 +182,29 @@ private final class ShardProgram: Program, @unchecked Sendable {
         }
     }
 
+    /// Reads the first key of an update as soon as its last key shows the update. The first key's loan is then still on its way back.
+    private func raceWithLoan(_ handle: some ChronicleHandle) async throws {
+        let keys = ["b", "a"]
+        let number = book.begin(keys)
+        engine.process.note("makes call \(number) for \(keys)")
+        guard let call = try await outcome(of: number, { try await handle.beginAdding(number, to: keys) }) else {
+            return
+        }
+        for _ in 0..<16 where isAlive {
+            guard try await handle.read([keys[1]])[0].contains(number) else {
+                try await sleep(for: .microseconds(200))
+                continue
+            }
+            if try await handle.read([keys[0]])[0].contains(number) { break }
+            throw Violation(
+                .linearizability,
+                "A query sees call \(number) in \(keys[1]), and a later query misses it in \(keys[0]).")
+        }
+        if let positions = try await outcome(of: number, { try await call.value }) {
+            try book.note(number, at: positions)
+        }
+    }
+
     /// Sets a timer, and sometimes tries to cancel it. The timer must run unless that succeeds.
     private func setTimer(_ handle: some ChronicleHandle) async throws {
         let owners = someKeys()
@@ -193,12 +217,15 @@ private final class ShardProgram: Program, @unchecked Sendable {
         book.count(isCancelled ? "cancelled timers" : "timers")
     }
 
-    /// Lets one key leave two calls, which must run in their order. The second call has fewer keys, and so a shorter way.
+    /// Lets one key leave several calls, which must run in their order. The last call has fewer keys, and so a shorter way.
     private func leaveCalls(_ handle: some ChronicleHandle) async throws {
-        let keys = someKeys()
-        let owners = someKeys()
+        // In the hardest case calls queue up in one shard, and the last call leaves from another shard.
+        let isHardest = world.random.oneIn(2)
+        let keys = isHardest ? ["d", "c"] : someKeys()
+        let owners = isHardest ? ["b", "a"] : someKeys()
+        let earlier = Array(repeating: (keys, owners), count: isHardest ? 3 : 1)
         var previous: UInt64?
-        for (keys, owners) in [(keys, owners), ([keys[0]], [owners[0]])] {
+        for (keys, owners) in earlier + [([keys[0]], [owners[0]])] {
             guard let (number, _) = try await addLater(to: keys, from: owners, byTimer: false, after: previous, handle)
             else { return }
             book.noteAccepted(number)
