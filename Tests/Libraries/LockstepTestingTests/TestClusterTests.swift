@@ -1,3 +1,4 @@
+import Distributed
 import Foundation
 import Lockstep
 import LockstepTesting
@@ -58,6 +59,18 @@ struct TestClusterTests {
             for group in [kept, lost] { try await group["a"].add() }
             try await cluster.restart()
             #expect(try await [kept["c"].add(), lost["c"].add()] == [2, 1])
+        }
+    }
+
+    @Test("A node that restarts hosts the groups of its libraries again")
+    func libraries() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await cluster["a"].nodeLocal { try await $0.host("library") { Meter(actorSystem: $0) } }
+            for _ in 0..<2 {
+                try await cluster.restart()
+                let meter = try Meter.resolve(id: "library", using: cluster["a"].actorSystem)
+                #expect(try await meter.value() == 0)
+            }
         }
     }
 

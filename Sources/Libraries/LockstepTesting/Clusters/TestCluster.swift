@@ -48,7 +48,15 @@ public final class TestCluster: Sendable {
         var running: [String: Node] = [:]
         /// The releases that each node hosts, by the node's name and in the order of their first hosting.
         var hostings: [String: [TestHosting]] = [:]
+        /// The libraries that each node had started when it ended, such as coordination.
+        var libraries: [String: [Node.LocalStarter]] = [:]
         var folder: TemporaryFolder?
+
+        mutating func noteEnd(of name: String) {
+            // A node that has refused a release has not come as far as its libraries.
+            guard let starters = running.removeValue(forKey: name)?.localStarters, !starters.isEmpty else { return }
+            libraries[name] = starters
+        }
     }
 
     private final class Clock: Sendable {
@@ -303,11 +311,12 @@ public final class TestCluster: Sendable {
 
     /// Lets a node leave, starts it with some releases, and waits until all nodes are ready.
     private func restart(_ name: String, with hostings: [TestHosting]) async throws {
-        try await self[name].leave()
+        let node = try self[name]
         state.withLock { state in
-            state.running[name] = nil
+            state.noteEnd(of: name)
             state.hostings[name] = hostings
         }
+        await node.leave()
         try await start([name])
         var obstacles: [String] = []
         let isReady = try await wait(upTo: configurations[0].callTimeout) {
@@ -329,7 +338,7 @@ public final class TestCluster: Sendable {
     /// - Throws: ``TestClusterError`` if one of the nodes is not running.
     public func crash(_ names: [String]) async throws {
         let nodes = try names.map { try self[$0] }
-        state.withLock { state in for name in names { state.running[name] = nil } }
+        state.withLock { state in for name in names { state.noteEnd(of: name) } }
         await Node.crash(nodes)
     }
 
@@ -354,6 +363,8 @@ public final class TestCluster: Sendable {
         state.withLock { state in for node in nodes { state.running[node.configuration.name] = node } }
         _ = try await concurrentMap(nodes) { node in
             for hosting in self.hostings(of: node.configuration.name) { try await hosting.host(node) }
+            let libraries = self.state.withLock { $0.libraries[node.configuration.name] ?? [] }
+            for start in libraries { try await start(node) }
         }
         try await waitForGroupsAndShards()
     }

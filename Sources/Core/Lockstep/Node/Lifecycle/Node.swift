@@ -4,6 +4,7 @@ import LockstepFabric
 import LockstepLog
 import LockstepNetwork
 import Logging
+import Synchronization
 
 /// This process as a member of a cluster: it hosts replicas and calls groups.
 ///
@@ -209,8 +210,19 @@ public final class Node: Sendable {
     public func nodeLocal<Value: Sendable>(
         _ make: @escaping @Sendable (Node) async throws -> Value
     ) async throws -> Value {
-        try await lifecycle.nodeLocals.value { [self] in try await make(self) }
+        try await lifecycle.nodeLocals.value { [self] in
+            let value = try await make(self)
+            let starter: LocalStarter = { _ = try await $0.nodeLocal(make) }
+            lifecycle.nodeLocals.starters.withLock { $0.append(starter) }
+            return value
+        }
     }
+
+    /// Makes a value of ``nodeLocal(_:)`` on another node.
+    package typealias LocalStarter = @Sendable (Node) async throws -> Void
+
+    /// The starters with which a test cluster gives this node's successor the same values.
+    package var localStarters: [LocalStarter] { lifecycle.nodeLocals.starters.withLock { $0 } }
 
     /// Lets a worker end its work before this node begins to leave.
     public func beforeLeaving(waitFor worker: any LeaveAware) { lifecycle.nodeLocals.add(worker) }

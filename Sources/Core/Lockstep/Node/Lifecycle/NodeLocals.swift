@@ -13,6 +13,8 @@ public protocol LeaveAware: Sendable {
 final class NodeLocals: Sendable {
     private let values = Mutex<[ObjectIdentifier: Task<any Sendable, any Error>]>([:])
     private let workers = Mutex<[any LeaveAware]>([])
+    /// A starter for each value, in the order in which the values were made.
+    let starters = Mutex<[Node.LocalStarter]>([])
 
     /// The value of a type, made if there is none. If that fails, the next caller tries again.
     func value<Value: Sendable>(_ make: @escaping @Sendable () async throws -> Value) async throws -> Value {
@@ -49,5 +51,6 @@ final class NodeLocals: Sendable {
     func removeAll() {
         values.withLock { $0 = [:] }
         workers.withLock { $0 = [] }
+        starters.withLock { $0 = [] }
     }
 }
