@@ -66,6 +66,9 @@ struct CatalogueEntry: Codable, Sendable {
         var hasRefused = false
         /// True if a custom placement has not chosen the member, which is then no voter of a durable group.
         var isPassedOver = false
+
+        /// True while the member is being given the state.
+        var isRestoring: Bool { status == .restoring && !hasRefused }
     }
 
     /// The stage of a member in a group that it hosts.
@@ -305,7 +308,7 @@ struct CatalogueEntry: Codable, Sendable {
         view.members.filter { isReplica($0) && hosts[$0.incarnation]?.hasRefused == false }
     }
 
-    private var isRestoring: Bool { hosts.values.contains { $0.status == .restoring && !$0.hasRefused } }
+    private var isRestoring: Bool { hosts.values.contains(where: \.isRestoring) }
 
     // MARK: - Placement
 

@@ -276,6 +276,15 @@ package struct CatalogueState: Codable, Sendable {
         }
     }
 
+    /// Returns true if a group has an actor of a type with keyed methods.
+    func isKeyedActor(_ group: GroupID, of type: String) -> Bool {
+        guard let hosts = groups[group.name]?.hosts.values else { return false }
+        return hosts.contains { $0.schema.type == type && $0.schema.methods.contains { $0.keys != nil } }
+    }
+
+    /// Returns true if a member is being given the state of some group.
+    func isRestoring(_ node: UInt64) -> Bool { groups.values.contains { $0.hosts[node]?.isRestoring == true } }
+
     /// Returns the members that have a replica of a group of which this node has none.
     func membersWithOtherGroups(in view: ClusterView) -> PeerSet {
         var members = PeerSet()
@@ -316,7 +325,7 @@ package struct CatalogueState: Codable, Sendable {
     func isCatchingUp(_ node: UInt64) -> Bool {
         groups.values.contains { entry in
             guard entry.durable != nil, let host = entry.hosts[node] else { return false }
-            return host.status == .restoring && !host.hasRefused
+            return host.isRestoring
         }
     }
 

@@ -142,6 +142,8 @@ final class DelayMeter {
         }
         // A member may be slow in a group that this node does not see, so this node must not outvote the replicas of that group.
         var complaints = Complaints(observed: exchange(&observed, with: PeerSet()).subtracting(partlyHidden.members))
+        // Loading a state takes a member's processors. After a demotion the member would load again, and never become a replica.
+        tally.excuse(at: now) { loop.catalogue.state.isRestoring($0) }
         let faults = tally.faults(at: now)
         for member in loop.view.members {
             guard let fault = faults[member.incarnation] else { continue }

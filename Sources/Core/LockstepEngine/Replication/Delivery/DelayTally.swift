@@ -32,6 +32,8 @@ struct DelayTally {
     private struct Record {
         var delays = Periods()
         var standstills = Periods()
+        /// The time from which the window has no delays of a state transfer any more.
+        var excusedUntil = Int64.min
     }
 
     private let limits: LagLimits
@@ -51,6 +53,11 @@ struct DelayTally {
         }
     }
 
+    /// Excuses the delays so far of each member that is being given a state. Such a member can still be stuck.
+    mutating func excuse(at now: Int64, where isRestoring: (_ member: UInt64) -> Bool) {
+        for member in records.keys where isRestoring(member) { records[member]?.excusedUntil = now + limits.window }
+    }
+
     /// Returns the faults of the members to complain of, by incarnation.
     mutating func faults(at now: Int64) -> [UInt64: Fault] {
         guard !records.isEmpty else { return [:] }
@@ -65,7 +72,7 @@ struct DelayTally {
         return records.compactMapValues { record in
             let standsStill = record.standstills.ranges.last?.upperBound == now
             if standsStill, record.standstills.total >= limits.standstill { return .stuck }
-            return record.delays.total >= threshold ? .slow : nil
+            return record.delays.total >= threshold && now >= record.excusedUntil ? .slow : nil
         }
     }
 }

@@ -36,6 +36,7 @@ package final class DurableReplica: Replica {
     private var takesAll = false
     /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
     private var catchUpEnd: UInt64?
+    private var onCaughtUp: (() -> Void)?
     /// The callers that wait for the next snapshot, and those of the one that is being written.
     var snapshotRequests: [PendingReply] = []
     var nextSnapshot = GroupLog.SnapshotCause.due
@@ -108,6 +109,7 @@ package final class DurableReplica: Replica {
         // The other holders wait for this member's counter, so that is pushed first.
         if hasPersisted { return true }
         let hasRun = runCommitted()
+        if onCaughtUp != nil, !mayRunNext { onCaughtUp.take()?() }
         snapshotIfDue()
         return hasRun || hasTaken
     }
@@ -254,6 +256,11 @@ package final class DurableReplica: Replica {
         return true
     }
 
+    /// Runs `body` when the poller has run the committed entries that came during the load, unless the replica is discarded first.
+    func whenCaughtUp(_ body: @escaping () -> Void) {
+        if catchUpEnd != nil, mayRunNext { onCaughtUp = body } else { body() }
+    }
+
     // MARK: - Work that follows the held entries
 
     private var isIdle: Bool { isLive && steps.isEmpty && open.isEmpty }
@@ -370,6 +377,7 @@ package final class DurableReplica: Replica {
         steps = []
         committed = 0
         catchUpEnd = nil
+        onCaughtUp = nil
     }
 
     package func stopEffects() {

@@ -350,8 +350,8 @@ extension PollerLoop {
         }
     }
 
-    /// Tells all members that a shard has its state. A durable replica first writes the entries that came during the transfer,
-    /// because the group would wait for those entries once the replica is a holder.
+    /// Tells all members that a shard has its state. A durable replica first writes and runs the entries that came during the
+    /// transfer, because the group would wait for those entries once the replica is a holder.
     private func announceRestored(_ shard: Int, _ attempt: UInt64) {
         guard let engine = shards.value[shard] else { return }
         let update = CatalogueUpdate.restored(group: engine.value.group.name)
@@ -359,7 +359,10 @@ extension PollerLoop {
         durable.flush()
         durable.log.node.apply(nil, in: durable.session) { [poller] failure in
             guard failure == nil else { return }
-            poller.run { if $0.shards.value[shard]?.value.attempt == attempt { $0.announce(update) } }
+            poller.run { loop in
+                guard let engine = loop.shards.value[shard], engine.value.attempt == attempt else { return }
+                engine.value.durable?.whenCaughtUp { [weak loop] in loop?.announce(update) }
+            }
         }
     }
 

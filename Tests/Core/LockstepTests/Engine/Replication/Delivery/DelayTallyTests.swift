@@ -43,6 +43,24 @@ struct DelayTallyTests {
         #expect(faults == [1: .stuck])
     }
 
+    @Test("The delays of a member that loads a state count neither then nor afterwards, and its later delays do")
+    mutating func loadingMember() {
+        for _ in 0..<10 { pause([1], for: 200) }
+        tally.excuse(at: time) { $0 == 1 }
+        let whileLoading = tally.faults(at: time)
+        let afterwards = (0..<15).map { _ in pause([1], for: 200) }
+        #expect(whileLoading.isEmpty)
+        #expect(afterwards == Array(repeating: [:], count: 14) + [[1: .slow]])
+    }
+
+    @Test("A member that loads a state can be stuck")
+    mutating func stuckWhileLoading() {
+        pause([1], for: 1000)
+        tally.excuse(at: time) { $0 == 1 }
+        let faults = tally.faults(at: time)
+        #expect(faults == [1: .stuck])
+    }
+
     @Test("A member that lags half as often as a slow sender gets no complaint")
     mutating func worstOnly() {
         for _ in 0..<10 {
