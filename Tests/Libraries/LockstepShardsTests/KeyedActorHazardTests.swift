@@ -46,6 +46,17 @@ distributed actor Offers {
     distributed func withdraw(_ seller: Int) -> Bool { timers[seller].map { cancel($0) } ?? false }
 }
 
+@Replicated
+distributed actor Broker {
+    private var failures: [String] = []
+
+    distributed func offer(at offers: Offers) { call(offers).offer(1, 2) }
+
+    @Query distributed func failure() -> String? { failures.first }
+
+    func effectFailed(_ failure: EffectFailure) { failures.append("\(failure)") }
+}
+
 /// Reports the outcome of a call that a former history of a group has made.
 @Replicated
 distributed actor LateReceiver {
@@ -153,6 +164,16 @@ struct KeyedActorHazardTests {
                 try await offers.offer(seller, seller + 100)
                 #expect(try await offers.withdraw(seller))
             }
+        }
+    }
+
+    @Test("A call for the shards of an actor that is hosted without shards fails, and names the fix")
+    func targetWithoutShards() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await cluster["a"].host("offers") { Offers(actorSystem: $0) }
+            let broker = try await cluster["a"].host("broker") { Broker(actorSystem: $0) }
+            try await broker.offer(at: Offers.resolve(id: "offers", using: cluster["a"].actorSystem))
+            try await waitUntil { try await broker.failure()?.contains("is hosted without shards") == true }
         }
     }
 

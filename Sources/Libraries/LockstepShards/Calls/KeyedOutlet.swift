@@ -69,6 +69,8 @@ extension ReplicatedActor {
     }
 
     /// Leaves a call of the sharded actor that a reference names. The call goes to the first shard, which passes it on.
+    ///
+    /// The call fails if the actor is hosted without shards.
     public func call<Target: ReplicatedActor>(_ reference: Target) -> Target.Sharded.Deferred
     where Target.Sharded: ShardedHandle<Target> {
         Target.Sharded.Deferred(KeyedOutlet(actorSystem, Target.self, reference.id, shards: 1))

@@ -20,6 +20,7 @@ enum CallRelay {
         do {
             // If this node does not host the target, another member relays the message.
             let local = (try? registry.channel(to: target))?.queue
+            if failures > 0, let type { try await checkHasShards(target, of: type, in: registry) }
             let sendsHere =
                 failures == 0 && local?.sends == true && local?.isForwarding.load(ordering: .relaxed) == false
                 && local?.refusal == nil
@@ -31,6 +32,21 @@ enum CallRelay {
         {
             throw ForwardedFailure(description: "\(error)", isDeleted: error.code == .groupDeleted)
         }
+    }
+
+    /// Throws for the first shard of a keyed actor that is hosted as one group. That shard will never exist, so the call would wait for ever.
+    private nonisolated(nonsending) static func checkHasShards(
+        _ target: GroupID, of type: String, in registry: GroupRegistry
+    ) async throws {
+        guard target.name.hasSuffix("/0") else { return }
+        let name = GroupID(String(target.name.dropLast(2)))
+        let isUnsharded = try await registry.on(registry.pollers.first) { loop in
+            !loop.catalogue.state.contains(target) && loop.catalogue.state.isKeyedActor(name, of: type)
+        }
+        guard isUnsharded else { return }
+        throw LockstepError(
+            .schemaMismatch,
+            "\"\(name)\" is hosted without shards. Leave the call with `call(\(type).self, \"\(name)\")`.")
     }
 
     /// Returns a member that has the state of a group and sends in it. Consecutive turns give all such members.
