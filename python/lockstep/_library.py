@@ -33,6 +33,12 @@ class Bytes(ctypes.Structure):
     _fields_ = (("data", c_char_p), ("size", c_size_t))
 
 
+class RawCursor(ctypes.Structure):
+    """A `lockstep_cursor`."""
+
+    _fields_ = (("version", c_uint64), ("index", c_uint64), ("history", c_uint64))
+
+
 class Result(ctypes.Structure):
     """A `lockstep_result`."""
 
@@ -45,7 +51,7 @@ class Result(ctypes.Structure):
         ("payload_data", c_void_p),
         ("payload_size", c_size_t),
         ("number", c_uint64),
-        ("index", c_uint64),
+        ("cursor", RawCursor),
     )
 
     @property
@@ -73,12 +79,6 @@ class Call(ctypes.Structure):
         ("keys_data", c_char_p),
         ("keys_size", c_size_t),
     )
-
-
-class RawCursor(ctypes.Structure):
-    """A `lockstep_cursor`."""
-
-    _fields_ = (("version", c_uint64), ("index", c_uint64))
 
 
 class TeamOptions(ctypes.Structure):

@@ -90,10 +90,14 @@ def _decode(data: bytes, annotation: object, subject: str) -> Any:
 
 @dataclasses.dataclass(frozen=True, order=True)
 class Cursor:
-    """The position of one published change: the version of its update, and its index among the changes of that version."""
+    """The position of one published change: the version of its update, and its index among the changes of that version.
+
+    `history` tells a cursor from before a restore; 0 stands for the group's present history. Comparisons leave it out.
+    """
 
     version: int
     index: int
+    history: int = dataclasses.field(default=0, compare=False)
 
     @classmethod
     def end_of(cls, version: int) -> Self:
@@ -124,7 +128,7 @@ class _Changes(Generic[C]):
         """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
         operation = library().lockstep_next(self._watch, seconds(timeout))
         result = yield from finish(operation)
-        cursor = Cursor(result.number, result.index)
+        cursor = Cursor(result.cursor.version, result.cursor.index, result.cursor.history)
         if not result.value_size:
             return Lagged(cursor)
         return Change(_decode(result.value, self._group._actor.change, "A change"), cursor)
@@ -214,7 +218,7 @@ class _Group(Generic[C]):
         if shard is not None:
             group = library().lockstep_open_shard(group, count(shard, "shard"))
             yield from finish(group)
-        start = None if after is None else RawCursor(count(after.version, "version"), count(after.index, "index"))
+        start = None if after is None else RawCursor(count(after.version, "version"), count(after.index, "index"), after.history)
         watch = library().lockstep_watch(group, start)
         yield from finish(watch)
         return watch  # type: ignore[no-any-return]

@@ -222,7 +222,7 @@ final class CResult: @unchecked Sendable {
         fields.payload = lockstep_bytes(
             data: outcome.payload?.memory.baseAddress, size: outcome.payload?.memory.count ?? 0)
         fields.number = outcome.number
-        fields.index = outcome.index
+        fields.cursor = outcome.cursor
     }
 
     deinit {

@@ -84,12 +84,9 @@ private struct Invocation {
 
 /// The place of a reader in a group's changes. It moves on only when the caller has got a change.
 private final class Watch: Resource {
-    /// Keeps the session open.
-    let group: DynamicActor.Handle
     let position: Mutex<Changes<DynamicActor>.Iterator>
 
     init(_ group: DynamicActor.Handle, after cursor: ChangeCursor?) {
-        self.group = group
         position = Mutex((cursor.map(group.group.changes(after:)) ?? group.group.changes).makeAsyncIterator())
     }
 
@@ -97,13 +94,25 @@ private final class Watch: Resource {
         var next = position.withLock { $0 }
         var outcome =
             switch try await next.next() {
-            case .change(let change, let cursor):
-                Outcome(value: change.bytes, number: cursor.version, index: UInt64(clamping: cursor.index))
-            case .lagged(let cursor): Outcome(number: cursor.version, index: UInt64(clamping: cursor.index))
+            case .change(let change, let cursor): Outcome(value: change.bytes, cursor: lockstep_cursor(cursor))
+            case .lagged(let cursor): Outcome(cursor: lockstep_cursor(cursor))
             case nil: throw CancellationError()
             }
         outcome.whenRead = { [self, next] in position.withLock { $0 = next } }
         return outcome
+    }
+}
+
+extension lockstep_cursor {
+    fileprivate init(_ cursor: ChangeCursor) {
+        self.init(version: cursor.version, index: UInt64(clamping: cursor.index), history: cursor.history?.value ?? 0)
+    }
+}
+
+extension ChangeCursor {
+    fileprivate init(_ cursor: lockstep_cursor) {
+        let history = cursor.history == 0 ? nil : HistoryID(value: cursor.history)
+        self.init(version: cursor.version, index: Int(clamping: cursor.index), history: history)
     }
 }
 
@@ -168,7 +177,7 @@ package func askForOutcome(_ handle: UInt64, _ call: lockstep_bytes, _ timeout: 
 @_cdecl("lockstep_watch")
 package func openWatch(_ handle: UInt64, _ after: UnsafePointer<lockstep_cursor>?) -> UInt64 {
     Handles.begin {
-        let cursor = after.map { ChangeCursor(version: $0.pointee.version, index: Int(clamping: $0.pointee.index)) }
+        let cursor = after.map { ChangeCursor($0.pointee) }
         let watch = Watch(try (Handles.opened(handle, as: "group") as OpenActor).group, after: cursor)
         return { Outcome(opened: watch) }
     }

@@ -1,3 +1,4 @@
+import CLockstepLibrary
 import Dispatch
 import Lockstep
 import LockstepCollectives
@@ -21,7 +22,7 @@ struct Outcome: Sendable {
     /// Memory that the caller uses until it frees the handle.
     var memory: (any Sendable)?
     var number: UInt64 = 0
-    var index: UInt64 = 0
+    var cursor = lockstep_cursor()
     var error: (any Error)?
     /// Runs when the caller gets this outcome for the first time.
     var whenRead: (@Sendable () -> Void)?

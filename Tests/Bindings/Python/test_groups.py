@@ -150,6 +150,8 @@ def test_a_watch_resumes_after_a_cursor(client, actors):
     cursor = next(changes).cursor
     for start in (cursor, lockstep.Cursor.end_of(cursor.version)):
         assert next(client.group(actors.Gallery).changes(after=start)).value.total == totals[1]
+    foreign = lockstep.Cursor(cursor.version, cursor.index, cursor.history ^ 1)
+    assert isinstance(next(client.group(actors.Gallery).changes(after=foreign)), lockstep.Lagged)
     with pytest.raises(TypeError, match="cursor of a change"):
         gallery.changes(after=cursor.version)
 

@@ -1,4 +1,7 @@
+import LockstepShards
+
 /// The stage of a cart. A checkout ends with `paid`, `soldOut` or `declined`.
+@Wire
 package enum CartStatus: String, Codable, Sendable { case open, reserving, paying, paid, soldOut, declined }
 
 /// A cart as its customer sees it.
@@ -9,6 +12,7 @@ package struct CartContents: Codable, Sendable, Equatable {
 }
 
 /// The news for the watchers of a cart.
+@Wire
 package enum CartChange: Codable, Sendable, Equatable {
     case added(item: String)
     case became(status: CartStatus)

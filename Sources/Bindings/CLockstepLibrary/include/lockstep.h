@@ -55,6 +55,15 @@ typedef struct {
     size_t size;
 } lockstep_bytes;
 
+/// The position of one published change.
+typedef struct {
+    uint64_t version;
+    /// INT64_MAX means the end of the version, after all of its changes.
+    uint64_t index;
+    /// The history in which the version counts; 0 for the group's present history.
+    uint64_t history;
+} lockstep_cursor;
+
 /// The end of an operation. Its pointers are valid until the operation is freed. Each function says which fields it sets.
 typedef struct {
     /// NULL after a success. Otherwise the kind of the error: "cancelled", "invalid", "forked", or a code of docs/operating/errors.md.
@@ -70,8 +79,8 @@ typedef struct {
     lockstep_bytes payload;
     /// A number, such as a fencing token.
     uint64_t number;
-    /// The index of a change among those of its version: see `lockstep_next`.
-    uint64_t index;
+    /// The position of a change: see `lockstep_next`.
+    lockstep_cursor cursor;
 } lockstep_result;
 
 /// Waits for the end of an operation. Returns 1 and sets `result` if it has ended, or 0 if the timeout has passed first.
@@ -157,16 +166,10 @@ lockstep_handle lockstep_invoke(lockstep_handle group, const lockstep_call *call
 /// `value` is the encoded text "executed", "pending", "notExecuted" or "unknown".
 lockstep_handle lockstep_outcome(lockstep_handle group, lockstep_bytes call, double timeout);
 
-/// The position of one published change. The index INT64_MAX means the end of the version, after all of its changes.
-typedef struct {
-    uint64_t version;
-    uint64_t index;
-} lockstep_cursor;
-
 /// Opens a watch of the changes that a group publishes: after a cursor, or from now on if `after` is NULL.
 lockstep_handle lockstep_watch(lockstep_handle group, const lockstep_cursor *after);
 
-/// Waits for the next change of a watch, of which there may be one such operation at a time. `number` and `index` are the cursor, and
+/// Waits for the next change of a watch, of which there may be one such operation at a time. `cursor` is its position, and
 /// `value` is the encoded change. If `value` is empty, some changes up to that cursor are missing. The change counts as read when
 /// `lockstep_wait` has returned it, so an operation that is freed earlier loses no change.
 lockstep_handle lockstep_next(lockstep_handle watch, double timeout);

@@ -165,9 +165,10 @@ final class ClientChannel: ClientCalling {
         return session.changes.feed
     }
 
-    func presentVersion() async throws -> UInt64 {
+    func presentCursor() async throws -> ChangeCursor {
         let reply = PendingReply(onCancel: .ends)
         submit(.keep, reply)
-        return try await reply.value(as: ClientAnswer.self).version
+        let answer = try await reply.value(as: ClientAnswer.self)
+        return .end(of: answer.version, in: answer.history)
     }
 }

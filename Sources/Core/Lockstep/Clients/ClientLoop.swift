@@ -533,6 +533,7 @@ package final class ClientLoop: SocketLoop {
     private func finish(_ call: ClientCall, _ answer: ClientAnswer, _ link: ClientLink) {
         settle(call)
         if let session = call.session {
+            if let history = answer.history { session.changes.feed.enter(history) }
             if answer.version > 0 { session.changes.note(version: answer.version) }
             if call.renews { session.note(heard: call.sentAt) }
             switch call.content {

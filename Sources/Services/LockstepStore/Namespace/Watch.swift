@@ -69,21 +69,18 @@ public struct Watch: AsyncSequence, Sendable {
     }
 
     fileprivate let namespace: Namespace
-    fileprivate let feed: Feed.Handle
     fileprivate let changes: Changes<Feed>
     fileprivate let subscription: Settings.Subscription
     fileprivate let registration: Registration
 
     /// Returns an iterator that begins at the start of the watch.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(watch: self, feed: feed, changes: changes.makeAsyncIterator())
+        Iterator(watch: self, changes: changes.makeAsyncIterator())
     }
 
     /// An iterator over the events of a watch.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let watch: Watch
-        /// In a client, the changes end when this handle is released.
-        fileprivate var feed: Feed.Handle
         fileprivate var changes: Changes<Feed>.Iterator
 
         /// Waits for the next event. Never returns nil.
@@ -94,8 +91,7 @@ public struct Watch: AsyncSequence, Sendable {
                 return try await nextOfFeed()
             } catch let error as LockstepError where error.code == .sessionExpired {
                 // The feed is in memory, so a restart of all members ends its sessions.
-                feed = try await watch.namespace.openFeed()
-                changes = feed.group.changes.makeAsyncIterator()
+                changes = try await watch.namespace.openFeed().group.changes.makeAsyncIterator()
                 return .missed
             }
         }
@@ -127,7 +123,7 @@ extension Namespace {
         let callback = try Callback<KeyChange>(Feed.self, in: feed.group.id, method: "note(_:)")
         let subscription = Settings.Subscription(name: name, prefix: key(prefix), callback: callback)
         return Watch(
-            namespace: self, feed: feed, changes: changes, subscription: subscription,
+            namespace: self, changes: changes, subscription: subscription,
             registration: try await Watch.Registration(subscription, in: self))
     }
 }

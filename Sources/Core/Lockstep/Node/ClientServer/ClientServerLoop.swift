@@ -253,7 +253,7 @@ package final class ClientServerLoop: SocketLoop {
         let outcome = answer.outcome.limited(to: valueLimit)
         let room = ClientLimit.shortBytesMax + valueLimit.bytes - guest.connection.waitingBytes
         guard answer.version == 0, outcome.byteCount > max(room, ControlLimit.payloadBytesMax) else {
-            return .answer(number, ClientAnswer(version: answer.version, outcome: outcome))
+            return .answer(number, ClientAnswer(version: answer.version, history: answer.history, outcome: outcome))
         }
         let reason =
             "The method has run, but \(guest.connection.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."

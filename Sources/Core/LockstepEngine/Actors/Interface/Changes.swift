@@ -14,23 +14,21 @@
 public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     let feed: ChangeFeed
     let start: ChangeFeed.Position
-    /// The group that the sequence follows into the node's next incarnation; nil if the sequence ends with its feed.
+    /// The group that the sequence follows into the node's next incarnation, or whose session it keeps open in a client; nil if the
+    /// sequence ends with its feed.
     var group: Group<Replica>?
-    /// The source of the version against which a caller's cursor is checked; nil if the sequence starts at no such cursor.
-    var presentVersion: VersionSource?
-
-    /// Asks the group for its present version. Returns nil if the feed is about to end.
-    typealias VersionSource = @Sendable () async throws -> UInt64?
+    /// The group against which a caller's cursor is checked; nil if the sequence starts at no such cursor.
+    var cursorSource: Group<Replica>?
 
     /// A sequence of these changes that ends with an error as soon as the node is excluded.
+    ///
+    /// Unless the sequence starts at a cursor, it does not keep a client's session open.
     @_spi(Services)
-    public var inThisIncarnation: Changes {
-        Changes(feed: feed, start: start, group: nil, presentVersion: presentVersion)
-    }
+    public var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil, cursorSource: cursorSource) }
 
     /// Returns an iterator that starts at the beginning of the sequence.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(feed: feed, position: start, known: start.cursor, group: group, presentVersion: presentVersion)
+        Iterator(feed: feed, position: start, known: start.cursor, group: group, cursorSource: cursorSource)
     }
 
     /// An iterator over the published changes, in order.
@@ -40,18 +38,18 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
         fileprivate var known: ChangeCursor
         fileprivate let group: Group<Replica>?
         /// Nil once the first cursor has been checked.
-        fileprivate var presentVersion: VersionSource?
+        fileprivate var cursorSource: Group<Replica>?
 
         /// Waits for the next change. Never returns nil.
         ///
         /// - Throws: ``LockstepError`` when nothing more is delivered here, or `CancellationError`.
         public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
-            if let presentVersion {
+            if let cursorSource {
                 // Only the group can tell a cursor of a faster member from a cursor of another history.
-                let version = feed.isBehind(known) ? try await presentVersion() : nil
-                self.presentVersion = nil
-                if let version, version < known.version {
-                    known = .end(of: version)
+                let present = feed.isUnknown(known) ? try await cursorSource.presentCursor() : known
+                self.cursorSource = nil
+                if !present.covers(known) {
+                    known = present
                     position = .after(known)
                     return .lagged(cursor: known)
                 }
@@ -61,11 +59,11 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                 do {
                     finding = try feed.next(&position, after: known)
                 } catch let error as LockstepError where error.code == .excluded {
-                    guard let group else { throw error }
+                    guard let group, case .member = group.way else { throw error }
                     feed = try await group.feed(after: feed, endedBy: error)
                     // The group may have begun a new history, in which the former versions mean nothing.
                     known = .end(of: 0)
-                    position = .after(.end(of: feed.lostVersion))
+                    position = .after(feed.lost)
                     return .lagged(cursor: position.cursor)
                 }
                 switch finding {
@@ -99,7 +97,7 @@ extension Group {
     /// The changes that updates publish on this node, starting when this property is read, not when iteration begins.
     ///
     /// In a client, the sequence starts after the last update whose result the client has, and continues when members
-    /// fail.
+    /// fail. It keeps the client's session open.
     public var changes: Changes<Replica> {
         let feed =
             switch way {
@@ -112,11 +110,11 @@ extension Group {
 
     /// Returns the changes published after a cursor that was read before, here or at another member.
     ///
-    /// To start after a version that a query has returned, pass ``ChangeCursor/end(of:)``.
+    /// To start after a version that a query has returned, pass ``ChangeCursor/end(of:in:)``.
     ///
     /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after the cursor are no
-    /// longer kept, the first element is ``Publication/lagged(cursor:)``. That is also the first element if the cursor is beyond
-    /// the group's present version, as after a restore.
+    /// longer kept, the first element is ``Publication/lagged(cursor:)``. That is also the first element if the cursor is of
+    /// another history, as after a restore, or beyond the group's present version.
     public func changes(after cursor: ChangeCursor) -> Changes<Replica> {
         let feed =
             switch way {
@@ -124,38 +122,27 @@ extension Group {
             case .client(let client): client.watch(after: cursor)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
-        return Changes(feed: feed, start: .after(cursor), group: followed, presentVersion: versionSource)
+        return Changes(feed: feed, start: .after(cursor), group: followed, cursorSource: followed)
     }
 
-    /// The source of the group's present version. It does not keep a client's session open.
-    private var versionSource: Changes<Replica>.VersionSource? {
-        switch way {
-        case .member: return { try await presentVersion() }
-        case .client(let client): return { [weak client] in try await client?.presentVersion() }
-        case .past: return nil
-        }
-    }
-
-    /// Reads the version of this member's replica with a linearizable query.
-    private func presentVersion() async throws -> UInt64 {
-        try await outlivingInterruptions {
+    /// Returns the cursor after all updates that have run on any member.
+    fileprivate func presentCursor() async throws -> ChangeCursor {
+        if case .client(let client) = way { return try await client.presentCursor() }
+        return try await outlivingInterruptions {
             let channel = try self.channel
             let waiter = StateWaiter { actor, reply in
                 guard let actor = actor as? Replica else {
                     preconditionFailure("a waiter must look at its own replica")
                 }
-                reply.succeed(actor.actorSystem.version)
+                reply.succeed(actor.actorSystem.presentCursor)
             }
             try await channel.look(waiter, .linearizable, deadline: channel.deadline)
-            return try await waiter.reply.value(as: UInt64.self)
+            return try await waiter.reply.value(as: ChangeCursor.self)
         }
     }
 
-    /// The group for a sequence to follow. A client's sequence must not retain its handle, which would keep the session open.
-    private var followed: Group? {
-        guard case .member = way else { return nil }
-        return Group(way, .linearizable)
-    }
+    /// The group for a sequence to follow, without this handle's consistency and time limit.
+    private var followed: Group { Group(way, .linearizable) }
 
     /// Returns the feed of the node's next incarnation, as soon as its replica has the group's state.
     fileprivate func feed(after former: ChangeFeed, endedBy error: LockstepError) async throws -> ChangeFeed {

@@ -48,8 +48,8 @@ package protocol ClientCalling: AnyObject, Sendable {
     /// Returns the feed of changes that the group publishes after `cursor`, or from now on if that is nil.
     func watch(after cursor: ChangeCursor?) -> ChangeFeed
 
-    /// Returns a version that includes every update that has run on any member before this call.
-    func presentVersion() async throws -> UInt64
+    /// Returns a cursor after every update that has run on any member before this call.
+    func presentCursor() async throws -> ChangeCursor
 
     /// Ends the session in the client, and leaves it to the group to end the session there.
     func abandon()

@@ -60,6 +60,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var protocolMethods: Set<UInt32> = []
         var skipError: LockstepError?
         var isReplaying = false
+        var runsFormerLog = false
+        var formerVersionAtLimit: UInt64?
         /// The replicas of the group, and this node's place among them.
         var replicas: [ClusterView.Member]
         var place: Int
@@ -173,12 +175,14 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// Publishes a change to the group's readers on this node.
-    package func publishToGroup(_ change: some Codable & Sendable, to clients: Set<SessionKey>?) {
+    ///
+    /// - Parameter size: The size of the encoded change, if the caller knows it.
+    package func publishToGroup(_ change: some Codable & Sendable, size: Int? = nil, to clients: Set<SessionKey>?) {
         running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
         let clients = clients.map { running.value.effects.sessions.keys(of: $0) }
         changes.append(
-            ReferenceScope.handingOut(change), size: WireWriter.size(of: change), at: lastChanges.cursor, for: clients)
+            ReferenceScope.handingOut(change), size: size ?? WireWriter.size(of: change), at: lastCursor, for: clients)
     }
 
     private func checkMayLeave() {
@@ -237,8 +241,11 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
 
-    /// The changes of the last update that published any.
-    var lastChanges: ChangeFeed.LastChanges { running.value.lastChanges }
+    /// The cursor of the last published change.
+    var lastCursor: ChangeCursor { running.value.lastChanges.cursor(in: running.value.context.history) }
+
+    /// The cursor after the last update.
+    var presentCursor: ChangeCursor { .end(of: version, in: running.value.context.history) }
 
     /// The version and the time of the last update.
     var receipt: UpdateReceipt { UpdateReceipt(version: version, time: running.value.context.now) }
@@ -260,6 +267,7 @@ public final class LockstepSystem: DistributedActorSystem {
     func enter(_ history: HistoryID) {
         guard history != running.value.context.history else { return }
         running.value.context.history = history
+        if !isReplaying { changes?.enter(history) }
         running.value.effects.sessions.endAll()
     }
 
@@ -279,18 +287,34 @@ public final class LockstepSystem: DistributedActorSystem {
         }
     }
 
+    /// True while the replica runs entries of Lockstep 0.1.0, in which a request at a limit threw in the middle of its method.
+    var runsFormerLog: Bool {
+        get { running.value.runsFormerLog }
+        set { running.value.runsFormerLog = newValue }
+    }
+
+    /// The last of those entries that has met a limit outside ``checkingLimits(_:)``.
+    var formerVersionAtLimit: UInt64? { running.value.formerVersionAtLimit }
+
+    private func noteLimit() {
+        if runsFormerLog, !running.value.isCheckingLimits { running.value.formerVersionAtLimit = version }
+    }
+
     /// Returns the error with which a method that may leave `work` is refused; nil if the method may run.
     func refusal(ofMethodLeaving work: DeferredWork) -> LockstepError? {
         // A timer has no caller that could try again.
         if case .timer = origin { return nil }
         let count = count(of: work)
-        return count < work.limit ? nil : work.refusal(at: count)
+        guard count >= work.limit else { return nil }
+        noteLimit()
+        return work.refusal(at: count)
     }
 
     /// Throws ``LockstepError/Code/outboxFull`` unless the running update may leave one more piece of work.
     package func checkRoom(for work: DeferredWork) throws(LockstepError) {
         checkMayLeave()
         let count = count(of: work)
+        if count >= work.limit { noteLimit() }
         let bound = running.value.isCheckingLimits ? work.limit : work.capacity
         guard count < bound else { throw work.refusal(at: count) }
     }
@@ -343,7 +367,7 @@ public final class LockstepSystem: DistributedActorSystem {
     func writeState(to writer: inout StateWriter) {
         running.value.context.write(to: &writer)
         running.value.effects.write(to: &writer)
-        writer.write(lastChanges, named: Self.lastChangesName)
+        writer.write(running.value.lastChanges, named: Self.lastChangesName)
     }
 
     func readState(from reader: StateReader) throws {

@@ -82,8 +82,9 @@ extension ActorReplica {
         if let failure {
             pending?.fail(failure)
         } else {
+            let result = outcome.map(WireWriter.bytes(ofPlain:)) ?? []
             pending?.succeed(
-                ClientAnswer(version: version, outcome: .result(outcome.map(WireWriter.bytes(ofPlain:)) ?? [])))
+                ClientAnswer(version: version, history: system.presentCursor.history, outcome: .result(result)))
         }
     }
 

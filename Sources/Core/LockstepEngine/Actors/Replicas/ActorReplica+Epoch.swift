@@ -83,7 +83,7 @@ extension ActorReplica {
         use(other)
         // This replica has not run the messages of the views in which it waited.
         history.value = CallHistory()
-        queue.changes.begin(after: system.lastChanges)
+        queue.changes.begin(after: system.lastCursor)
         counts.value.updates = snapshot.updates
         for place in counts.value.executed.indices where place < snapshot.executed.count {
             counts.value.executed[place] = snapshot.executed[place]

@@ -90,6 +90,7 @@ extension ActorReplica: RunnerHost {
             history.value = CallHistory()
         }
         loggedView = view
+        system.runsFormerLog = view.refusesEarly == nil
         if let history = view.history { enter(history) }
         enter(view.view(of: system.incarnation), view.replicas, at: view.level)
     }
@@ -114,6 +115,17 @@ extension ActorReplica: RunnerHost {
         }
     }
 
+    package func checkReplay() throws {
+        guard let version = system.formerVersionAtLimit else { return }
+        throw LockstepError(
+            .incompatible,
+            """
+            Version \(version) of "\(system.group)" met a full outbox under Lockstep 0.1.0, and would now have another result. To load \
+            the group, restore the backup, call `group.takeSnapshot()` on each member with the former build, and upgrade again. \
+            To read its past, ask for a version after a later snapshot.
+            """)
+    }
+
     package func endReplay(executed: [UInt64]) {
         // The log has no record of the messages that changed nothing, so it cannot tell the outcomes of calls.
         system.isReplaying = false
@@ -121,7 +133,7 @@ extension ActorReplica: RunnerHost {
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
         system.planTimers()
         audit.value.forgetHashes(upTo: updates)
-        queue.changes.begin(after: system.lastChanges)
+        queue.changes.begin(after: system.lastCursor)
         // A caller that has waited through a recovery may wait for an update that was replayed.
         nonisolated(unsafe) let replica = self
         actor.inIsolation { replica.noteChange(on: $0) }

@@ -24,6 +24,8 @@ package final class ChangeFeed: Sendable {
         var dropped: UInt64 = 0
         /// Changes up to and including this cursor may be missing.
         var lost = ChangeCursor.end(of: 0)
+        /// The group's present history; nil until it is known.
+        var history: HistoryID?
         /// Readers that wait for the next change, whichever client it concerns.
         var waiting: [PendingReply] = []
         /// The readers that wait for the next change that concerns one client.
@@ -34,6 +36,8 @@ package final class ChangeFeed: Sendable {
         /// Readers of the changes after a cursor, waiting until it is known whether this node has them.
         var waitingToBegin: [(reader: PendingReply, position: Position)] = []
 
+        /// The cursor from which a reader resumes that has missed changes.
+        var endOfLost: ChangeCursor { .end(of: lost.version, in: history) }
         var publishedEver: UInt64 { dropped + UInt64(kept.count) }
         /// The number of published changes that readers may see.
         var shownEver: UInt64 { publishedEver - hidden }
@@ -68,8 +72,10 @@ package final class ChangeFeed: Sendable {
         /// The number of changes that the update published.
         var count = 0
 
-        /// The cursor of the last change. An old snapshot has only the version.
-        var cursor: ChangeCursor { count > 0 ? ChangeCursor(version: version, index: count - 1) : .end(of: version) }
+        /// Returns the cursor of the last change. An old snapshot has only the version.
+        func cursor(in history: HistoryID?) -> ChangeCursor {
+            ChangeCursor(version: version, index: count > 0 ? count - 1 : .max, history: history)
+        }
 
         mutating func add(at version: UInt64) {
             self = LastChanges(version: version, count: version == self.version ? count + 1 : 1)
@@ -100,12 +106,15 @@ package final class ChangeFeed: Sendable {
     /// The position after everything that was published so far.
     var end: Position { .count(state.withLock(\.shownEver)) }
 
-    /// The version up to which changes may be missing from this feed.
-    var lostVersion: UInt64 { state.withLock { $0.lost.version } }
+    /// The end of the version up to which changes may be missing from this feed.
+    var lost: ChangeCursor { state.withLock { $0.endOfLost } }
 
-    /// Returns true if the feed goes on, and has not yet heard of the cursor's version.
-    func isBehind(_ cursor: ChangeCursor) -> Bool {
-        state.withLock { $0.failure == nil && ($0.kept.last?.cursor ?? $0.lost).version < cursor.version }
+    /// Returns true if the feed goes on, and has not heard of the cursor's version in the cursor's history.
+    func isUnknown(_ cursor: ChangeCursor) -> Bool {
+        state.withLock { state in
+            let latest = state.kept.last?.cursor ?? state.lost
+            return state.failure == nil && !ChangeCursor.end(of: latest.version, in: state.history).covers(cursor)
+        }
     }
 
     package var use: (changes: ResourceUse, bytes: ResourceUse) {
@@ -114,6 +123,9 @@ package final class ChangeFeed: Sendable {
     }
 
     // MARK: - The replica
+
+    /// Notes the group's present history.
+    package func enter(_ history: HistoryID) { state.withLock { $0.history = history } }
 
     /// Wakes the readers that wait for the feed to begin.
     private func begin(_ state: inout State) {
@@ -168,14 +180,15 @@ package final class ChangeFeed: Sendable {
 
     /// Notes that the replica was given a state, without the changes up to `last`. If that is its first state, readers
     /// of new changes have missed nothing.
-    func begin(after last: LastChanges) {
+    func begin(after last: ChangeCursor) {
         let isFirst = state.withLock { state in
+            state.history = last.history
             guard !state.hasBegun else { return false }
-            state.lost = last.cursor
+            state.lost = last
             begin(&state)
             return true
         }
-        if !isFirst { skip(to: last.cursor) }
+        if !isFirst { skip(to: last) }
     }
 
     /// Notes that a client has asked only for the changes after `cursor`, so that a later reader of earlier changes is told of the gap.
@@ -230,7 +243,7 @@ package final class ChangeFeed: Sendable {
                 return .wait(reader)
             }
             guard var count = state.count(at: position) else {
-                position = .after(.end(of: state.lost.version))
+                position = .after(state.endOfLost)
                 return .lagged(cursor: position.cursor)
             }
             while count < state.shownEver {

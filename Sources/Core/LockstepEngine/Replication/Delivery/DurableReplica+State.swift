@@ -199,7 +199,7 @@ private struct Loader: Sendable {
                 log.node.store.disk.path, "no snapshot of \"\(log.group)\" can be read. Restore a backup")
         }
         session.notePersisted(end.index)
-        let progress = LoadProgress(of: reader.history.bytes(from: snapshot))
+        let progress = LoadProgress(of: reader.history.bytes(from: snapshot)) { [session] in session.hasEnded }
         session.loadProgress.withLock { $0 = progress }
         defer { session.loadProgress.withLock { $0 = nil } }
         let state = try LoggedState(snapshot, in: reader, progress: progress)
@@ -211,12 +211,14 @@ private struct Loader: Sendable {
                 runner.skippedEntries = skipped
             }
         } catch StateInterruption.cannotBeGiven(let reason) {
+            guard !session.hasEnded else { throw StateInterruption.isNotWanted }
             // No other member has interrupted this, so asking one again would not help.
             throw LogError.damaged(
                 "\(log.node.store.disk.path)/\(snapshot.top.file)",
                 "it has changed since the start. \(reason) Start again")
         }
         try replay(reader, from: snapshot.position.index, progress)
+        try onRunner { try $0.checkReplay() }
         log.crashNote?.remove()
         log.planSnapshot(countingLog: true)
         let verdict = reader.history.stored.snapshotVerdict

@@ -53,6 +53,7 @@ final class ReplayedReplica {
         }
         runner.run(record, [], within: nil)
         position = record.end
+        try runner.checkReplay()
     }
 
     func hash() -> StateHasher { runner.captureHash()() }

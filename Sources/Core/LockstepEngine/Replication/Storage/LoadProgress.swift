@@ -5,8 +5,13 @@ package final class LoadProgress: Sendable {
     private let began = now()
     private let total: Int
     private let done = Atomic<Int>(0)
+    /// Returns true if the replica was given up. The load must then stop, because it keeps the data directory locked.
+    let isAbandoned: @Sendable () -> Bool
 
-    init(of bytes: Int) { total = max(bytes, 1) }
+    init(of bytes: Int, isAbandoned: @escaping @Sendable () -> Bool) {
+        total = max(bytes, 1)
+        self.isAbandoned = isAbandoned
+    }
 
     func add(_ bytes: Int) { done.add(bytes, ordering: .relaxed) }
 

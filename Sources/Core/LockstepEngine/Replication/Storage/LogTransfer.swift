@@ -120,7 +120,8 @@ extension LogSession {
         case .snapshot:
             snapshotBytes = try beginAnew(with: &part, from: sender, &chunks) { reader in
                 guard let check, let last = reader.history.snapshots.last else { return }
-                var state = try LoggedState(last, in: reader)
+                let progress = LoadProgress(of: last.bytes) { self.hasEnded }
+                var state = try LoggedState(last, in: reader, progress: progress)
                 state.callCheck = check
                 try decode(state)
             }

@@ -141,6 +141,7 @@ private final class ChunkSource: @unchecked Sendable {
     }
 
     private func put(_ number: UInt64) {
+        guard progress?.isAbandoned() != true else { return incoming?.end(because: .isNotWanted) ?? () }
         do {
             guard var bytes = try reader.next(), let flags = bytes.popLast() else {
                 return incoming?.end(because: .cannotBeGiven("The snapshot ends too early.")) ?? ()

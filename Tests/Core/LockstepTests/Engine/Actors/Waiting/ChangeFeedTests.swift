@@ -107,14 +107,14 @@ struct ChangeFeedTests {
         var behind = ChangeFeed.Position.after(.end(of: 3))
         let reply = try wait(feed, &position, for: one)
         let early = try wait(feed, &behind, for: other)
-        feed.begin(after: .init(version: 7))
+        feed.begin(after: .end(of: 7))
         #expect(!reply.isAnswered)
         behind = try early.outcome()
         #expect(try read(feed, &behind, for: other) == "lagged 7")
         feed.append("a", size: 1, at: .first(of: 8))
         position = try reply.outcome()
         #expect(try read(feed, &position, for: one) == "8: a")
-        feed.begin(after: .init(version: 9))
+        feed.begin(after: .end(of: 9))
         #expect(try read(feed, &position, for: one) == "lagged 9")
     }
 
@@ -125,7 +125,7 @@ struct ChangeFeedTests {
             var position = ChangeFeed.Position.after(ChangeCursor(version: version, index: index))
             return try read(feed, &position, for: nil)
         }
-        feed.begin(after: .init(version: 7, count: 2))
+        feed.begin(after: ChangeFeed.LastChanges(version: 7, count: 2).cursor(in: nil))
         #expect(try [find(after: 7, 0), find(after: 7, 1)] == ["lagged 7", "nothing"])
         for index in 0..<4 { feed.append(index, size: 1, at: ChangeCursor(version: 8, index: index)) }
         #expect(try (0..<4).map { try find(after: 8, $0) } == ["lagged 8", "8: 2", "8: 3", "nothing"])
@@ -136,7 +136,7 @@ struct ChangeFeedTests {
         for cursor in [ChangeCursor(version: 8, index: 3), .end(of: .max)] {
             #expect(ChangeCursor("\(cursor)") == cursor)
         }
-        for text in ["", "8", "8/", "/3", "8/-1", "8/3/1", "x/end"] { #expect(ChangeCursor(text) == nil) }
+        for text in ["", "8", "8/", "/3", "8/-1", "8/3/x", "8/3/1/1", "x/end"] { #expect(ChangeCursor(text) == nil) }
     }
 
     @Test("A change feed drops old changes beyond its byte limit")

@@ -110,8 +110,6 @@ struct ChangesTests {
         for level in 1...10 {
             let beacon = level % 3 == 2 ? try await client.group(Beacon.self, "beacon") : beacons[level % 3]
             let news = try await beacon.group.changes(after: cursor).first(1)
-            // The handle keeps a client's session open.
-            withExtendedLifetime(beacon) {}
             guard case .change(.lit(level), let next) = news[0] else {
                 Issue.record("\(news) came in place of level \(level)")
                 break
@@ -139,7 +137,51 @@ struct ChangesTests {
         let second = try await stale.next()
         #expect(second == expected)
         #expect(try await others.first(1) == [expected])
-        withExtendedLifetime(beacon) {}
+        await client.close()
+        await leave(nodes)
+    }
+
+    @Test(
+        "A cursor of another history gives `lagged`, although the group has passed its version",
+        arguments: [false, true])
+    func cursorOfAnotherHistory(isClient: Bool) async throws {
+        var stored = ChangeCursor.end(of: 0).description
+        for isFirstHistory in [true, false] {
+            let cluster = ClusterFixture(size: 1)
+            let nodes = try await cluster.found()
+            let hosted = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
+            let client = try await cluster.connect()
+            let beacon = isClient ? try await client.group(Beacon.self, "beacon") : hosted
+            for level in 1...5 { _ = try await beacon.light(level) }
+            let cursor = try #require(ChangeCursor(stored))
+            switch try await beacon.group.changes(after: cursor).first(1)[0] {
+            case .change(_, let next):
+                #expect(isFirstHistory)
+                stored = next.description
+            case .lagged(let next):
+                #expect(!isFirstHistory)
+                let version = try await beacon.light(6)
+                #expect(
+                    try await beacon.group.changes(after: next).first(1) == [
+                        .change(.lit(6), cursor: .first(of: version))
+                    ])
+            }
+            await client.close()
+            await leave(nodes)
+        }
+    }
+
+    @Test("A client's changes go on after its handle is released")
+    func outliveTheHandle() async throws {
+        let cluster = ClusterFixture(size: 1)
+        let nodes = try await cluster.found()
+        let hosted = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
+        let client = try await cluster.connect()
+        var changes = try await client.group(Beacon.self, "beacon").group.changes.makeAsyncIterator()
+        for level in 1...20 {
+            let version = try await hosted.light(level)
+            #expect(try await changes.next() == .change(.lit(level), cursor: .first(of: version)))
+        }
         await client.close()
         await leave(nodes)
     }

@@ -34,6 +34,7 @@ private final class Recorder: MessageRunner {
 
     func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
 
+    func checkReplay() {}
     func endReplay(executed: [UInt64]) {}
 
     func enter(_ history: HistoryID) {}

@@ -134,6 +134,23 @@ struct HistoryTests {
         }
     }
 
+    @Test("A cursor from before a restore gives `lagged` with a cursor of the new history")
+    func cursorAfterRestore() async throws {
+        try await DurableCluster.with { cluster in
+            let seats = try await hostSeats(on: cluster.start("a"))
+            let changes = seats.group.changes
+            try await seats.close()
+            guard case .change(_, let cursor) = try await changes.first(1)[0] else { throw CancellationError() }
+            try cluster.backUp("a")
+            try await cluster.restore("a")
+            let restored = try await hostSeats(on: cluster.start("a"))
+            try await restored.close()
+            let news = try await restored.group.changes(after: cursor).first(1)[0]
+            guard case .lagged(let present) = news else { throw CancellationError() }
+            #expect(present.history != nil && present.history != cursor.history)
+        }
+    }
+
     @Test("Accepting a loss ends the sessions of clients that stay connected")
     func sessionsAfterAcceptedLoss() async throws {
         let seeds = NodeAddress.free(3)

@@ -22,5 +22,7 @@ distributed actor Turnstile {
 
     distributed func put(_ token: Token) { tokens.append(token) }
 
+    distributed func put(_ token: Token, count: Int) { tokens += Array(repeating: token, count: count) }
+
     @Query distributed func count() -> Int { tokens.count }
 }
