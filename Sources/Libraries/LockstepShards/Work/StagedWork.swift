@@ -21,7 +21,7 @@ struct WorkOwners {
     var actorKey: [UInt8]?
 
     /// The positions in ascending order, each once.
-    var sortedKeys: [UInt64] { keys.count == 1 ? keys : keys.sorted().withoutRepeats }
+    var sortedKeys: [UInt64] { keys.sorted().withoutRepeats }
 
     /// Returns the name of a named timer in its table. Two keys may share a position, so the key itself is part of the name.
     func item(ofTimer name: String) -> KeyItem {
