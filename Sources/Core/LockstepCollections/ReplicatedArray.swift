@@ -83,13 +83,14 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
     public subscript(position: Int) -> Element {
         get { tree[rank: position].value }
         _modify {
-            guard var element = tree.take(at: ByRank(position)).map({ $0.value }) else {
+            var (taken, path) = tree.take(at: ByRank(position))
+            guard var element = taken.take().map({ $0.value }) else {
                 preconditionFailure("an index must be in range")
             }
             sum &-= Self.term(element, at: position)
             defer {
                 sum &+= Self.term(element, at: position)
-                tree.putBack(element, at: ByRank(position))
+                tree.putBack(element, at: path)
             }
             yield &element
         }

@@ -94,24 +94,27 @@ extension ReplicatedMap {
     @inlinable
     package subscript(key: Key, digest digest: UInt64) -> Value? {
         get { entries[HashedKey(key, digest: digest)] }
-        set {
-            let stored = take(key, digest: digest).key
-            put(newValue, for: stored ?? key, digest: digest, isPresent: stored != nil)
-        }
+        set { put(newValue, at: take(key, digest: digest).place) }
     }
 
-    /// Takes a value out of the map until ``put(_:for:digest:isPresent:)``, and returns it with the key as the map has it.
+    /// The entry of a value that has left the map for a change.
+    @usableFromInline
+    package struct Place {
+        @usableFromInline let base: KeyedTree<HashedKey<Key>, Value>.Place
+
+        @inlinable init(_ base: KeyedTree<HashedKey<Key>, Value>.Place) { self.base = base }
+    }
+
+    /// Takes a value out of the map until ``put(_:at:)``, which must be the next change.
     @inlinable
-    package mutating func take(_ key: Key, digest: UInt64) -> (key: Key?, value: Value?) {
-        let (stored, value) = entries.take(HashedKey(key, digest: digest))
-        return (stored?.base, value)
+    package mutating func take(_ key: Key, digest: UInt64) -> (place: Place, value: Value?) {
+        let (place, value) = entries.take(HashedKey(key, digest: digest))
+        return (Place(place), value)
     }
 
     /// Sets the value of a key after ``take(_:digest:)``; nil removes the entry.
     @inlinable
-    package mutating func put(_ value: consuming Value?, for key: Key, digest: UInt64, isPresent: Bool) {
-        entries.put(value, for: HashedKey(key, digest: digest), isPresent: isPresent)
-    }
+    package mutating func put(_ value: consuming Value?, at place: Place) { entries.put(value, at: place.base) }
 
     /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable

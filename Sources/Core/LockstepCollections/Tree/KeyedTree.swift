@@ -98,8 +98,8 @@ struct KeyedTree<Key: TreeKey, Value: Encodable & Sendable>: Sendable {
     subscript(key: Key) -> Value? {
         get { tree.read(at: ByKey(key)) { $0.value } }
         _modify {
-            var (present, value) = take(key)
-            defer { put(value.take(), for: present ?? key, isPresent: present != nil) }
+            var (place, value) = take(key)
+            defer { put(value.take(), at: place) }
             yield &value
         }
     }
@@ -109,30 +109,35 @@ struct KeyedTree<Key: TreeKey, Value: Encodable & Sendable>: Sendable {
     subscript(key: Key, default initial: () -> Value) -> Value {
         get { self[key] ?? initial() }
         _modify {
-            var (present, taken) = take(key)
+            var (place, taken) = take(key)
             var value = taken.take() ?? initial()
-            defer { put(value, for: present ?? key, isPresent: present != nil) }
+            defer { put(value, at: place) }
             yield &value
         }
     }
 
-    /// Takes a value out of the tree until ``put(_:for:isPresent:)``, and returns it with the key as the tree has it.
+    /// The entry of a value that has left the tree for a change, with its key as the tree has it.
+    @usableFromInline typealias Place = (key: Key, path: ByPath<Key>)
+
+    /// Takes a value out of the tree until ``put(_:at:)``, which must be the next change.
     @inlinable
-    mutating func take(_ key: Key) -> (key: Key?, value: Value?) {
-        guard let (key, value) = tree.take(at: ByKey(key)) else { return (nil, nil) }
-        digest &-= Self.digest(key, value)
-        return (key, .some(value))
+    mutating func take(_ key: Key) -> (place: Place, value: Value?) {
+        let (element, path) = tree.take(at: ByKey(key))
+        guard let (stored, value) = element else { return ((key, path), nil) }
+        digest &-= Self.digest(stored, value)
+        return ((stored, path), .some(value))
     }
 
     /// Sets the value of a key after ``take(_:)``; nil removes the entry.
     @inlinable
-    mutating func put(_ value: consuming Value?, for key: Key, isPresent: Bool) {
+    mutating func put(_ value: consuming Value?, at place: Place) {
+        let (key, path) = place
         guard let value else {
-            if isPresent { tree.remove(at: ByKey(key)) }
+            if path.isPresent { tree.remove(at: path) }
             return
         }
         digest &+= Self.digest(key, value)
-        if isPresent { tree.putBack(value, at: ByKey(key)) } else { tree.insert(value, for: key, at: ByKey(key)) }
+        if path.isPresent { tree.putBack(value, at: path) } else { tree.insert(value, for: key, at: path) }
     }
 
     /// Adds an entry; returns false, and changes nothing, if the key is present.

@@ -26,13 +26,13 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
         return element
     }
 
-    /// Takes a value out of its entry, until ``putBack(_:at:)`` or ``remove(at:)``; nil if there is no such entry.
+    /// Takes a value out of its entry, until ``putBack(_:at:)`` or ``remove(at:)``. The element is nil if there is no such entry.
     @inlinable
-    mutating func take(at locator: some Locator<Key>) -> Element? {
+    mutating func take(at locator: some Locator<Key>) -> (element: Element?, path: ByPath<Key>) {
         var locator = locator
         var element: Element?
-        _ = root.change(at: &locator) { entry in element = entry.value.take().map { (entry.key, $0) } }
-        return element
+        let path = root.change(at: &locator) { entry in element = entry.value.take().map { (entry.key, $0) } }
+        return (element, path)
     }
 
     @inlinable
@@ -40,7 +40,7 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
         var locator = locator
         var value = Optional(value)
         let stamp = tick()
-        _ = root.change(at: &locator) { entry in
+        root.change(at: &locator) { entry in
             entry.value = value.take()
             entry.stamp = stamp
         }

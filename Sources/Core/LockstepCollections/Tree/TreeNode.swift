@@ -73,13 +73,18 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
         return children[locator.descend(in: children)].node.read(at: &locator, body)
     }
 
-    /// Changes an entry; returns false if there is no such entry.
-    @inlinable
-    mutating func change(at locator: inout some Locator<Key>, _ body: (inout Entry) -> Void) -> Bool {
-        guard isLeaf else { return children[locator.descend(in: children)].node.change(at: &locator, body) }
-        let (slot, isPresent) = locator.slot(in: entries)
-        if isPresent { body(&entries[slot]) }
-        return isPresent
+    /// Changes an entry if it exists, and returns its place.
+    @inlinable @discardableResult
+    mutating func change(at locator: inout some Locator<Key>, _ body: (inout Entry) -> Void) -> ByPath<Key> {
+        guard !isLeaf else {
+            let (slot, isPresent) = locator.slot(in: entries)
+            if isPresent { body(&entries[slot]) }
+            return ByPath(slot: slot, isPresent: isPresent)
+        }
+        let slot = locator.descend(in: children)
+        var path = children[slot].node.change(at: &locator, body)
+        path.prepend(slot)
+        return path
     }
 
     /// Inserts an entry. Returns false, and inserts nothing, if the locator finds an equal key.

@@ -61,21 +61,19 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
         }
     }
 
-    /// The entry of a value that has left the map for a change.
-    @usableFromInline typealias Place = (key: Key, digest: UInt64, isPresent: Bool)
+    @usableFromInline typealias Place = ReplicatedMap<Key, Value>.Place
 
     /// Takes a value out of the map until ``put(_:at:)``. The place is nil if the running code may not change the key.
     @inlinable
     mutating func take(_ key: Key) -> (Place?, Value?) {
         guard let digest = permitted(key, toChange: true) else { return (nil, nil) }
-        let (stored, value) = entries.take(key, digest: digest)
-        return ((stored ?? key, digest, stored != nil), value)
+        let (place, value) = entries.take(key, digest: digest)
+        return (place, value)
     }
 
     @inlinable
     mutating func put(_ value: consuming Value?, at place: Place?) {
-        guard let place else { return }
-        entries.put(value, for: place.key, digest: place.digest, isPresent: place.isPresent)
+        if let place { entries.put(value, at: place) }
     }
 
     /// Removes a key, and returns its value; nil if there was none.
