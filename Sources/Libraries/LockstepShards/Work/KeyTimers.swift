@@ -2,7 +2,7 @@
 @Wire
 struct KeyTimer: Codable, Sendable {
     /// The due time, in nanoseconds on the clock of the updates.
-    var due: Int64
+    let due: Int64
     /// The place among the timers of one due time, which run in the order in which they were set.
     let order: UInt64
     /// A hash of the timer's identifier, which tells the timer from a later timer of the same name.
@@ -12,6 +12,8 @@ struct KeyTimer: Codable, Sendable {
     let otherKeys: [UInt64]
     /// The number of times that a full outbox has refused the call; nil for none.
     var refusals: Int?
+    /// The time of the next attempt after a refusal, in nanoseconds.
+    var retryAt: Int64?
 }
 
 /// The timers of a shard's keys. They need only one timer of the group, which wakes the shard when the first of them is due.
@@ -24,13 +26,38 @@ struct KeyTimers {
         let item: KeyItem
 
         init(_ item: KeyItem, _ timer: KeyTimer) {
-            due = timer.due
+            due = timer.retryAt ?? timer.due
             order = timer.order
             self.item = item
         }
 
         static func < (one: Self, other: Self) -> Bool {
             (one.due, one.order, one.item) < (other.due, other.order, other.item)
+        }
+    }
+
+    /// A timer's place among the timers of its key.
+    @Wire
+    struct Turn: Codable, Sendable, Hashable, Comparable {
+        let item: KeyItem
+        let due: Int64
+        let order: UInt64
+
+        init(_ item: KeyItem, _ timer: KeyTimer) {
+            self.item = item
+            due = timer.due
+            order = timer.order
+        }
+
+        /// Creates a place before all timers of a key.
+        init(firstOf owner: UInt64) {
+            item = KeyItem(owner: owner, number: 0)
+            due = .min
+            order = 0
+        }
+
+        static func < (one: Self, other: Self) -> Bool {
+            (one.item.owner, one.due, one.order, one.item) < (other.item.owner, other.due, other.order, other.item)
         }
     }
 
@@ -42,15 +69,54 @@ struct KeyTimers {
 
     private(set) var table = KeyTable<KeyTimer>()
     /// The serial of each timer that has not begun to fire in this shard.
-    var alarms = ReplicatedSortedMap<Alarm, UInt64>()
+    private(set) var alarms = ReplicatedSortedMap<Alarm, UInt64>()
+    /// The serial of each timer that has been due, and has not run. Only the first such timer of a key may run.
+    private var overdue = ReplicatedSortedMap<Turn, UInt64>()
     var wakeUp: WakeUp?
 
     /// Sets a timer, or removes it. The alarms of a borrowed key change only when its loan returns.
     mutating func set(_ timer: KeyTimer?, as item: KeyItem, isBorrowed: Bool) {
         let former = exchange(&table[item], with: timer)
         if isBorrowed { return }
-        if let former { alarms.removeValue(forKey: Alarm(item, former)) }
-        if let timer { alarms[Alarm(item, timer)] = timer.serial }
+        if let former { disarm(item, former) }
+        if let timer { arm(item, timer) }
+    }
+
+    private mutating func arm(_ item: KeyItem, _ timer: KeyTimer) {
+        alarms[Alarm(item, timer)] = timer.serial
+        let turn = Turn(item, timer)
+        // In a move, a timer can arrive after a later timer of its key has begun to fire.
+        if timer.refusals != nil || firstOverdue(from: turn) != nil { overdue[turn] = timer.serial }
+    }
+
+    /// Forgets a timer that has left the table, and lets the timer fire again that has waited for it.
+    private mutating func disarm(_ item: KeyItem, _ timer: KeyTimer) {
+        alarms.removeValue(forKey: Alarm(item, timer))
+        let turn = Turn(item, timer)
+        overdue.removeValue(forKey: turn)
+        guard let next = firstOverdue(from: Turn(firstOf: item.owner)), turn < next, let waiting = table[next.item]
+        else { return }
+        alarms[Alarm(next.item, waiting)] = waiting.serial
+    }
+
+    /// Returns the first overdue timer of a place's key that is not before that place.
+    private func firstOverdue(from start: Turn) -> Turn? {
+        guard !overdue.isEmpty, let first = overdue[start...].first?.key else { return nil }
+        return first.item.owner == start.item.owner ? first : nil
+    }
+
+    /// Notes that a timer has begun to fire.
+    mutating func ring(_ alarm: Alarm) {
+        alarms.removeValue(forKey: alarm)
+        if let timer = table[alarm.item] { overdue[Turn(alarm.item, timer)] = timer.serial }
+    }
+
+    /// Returns true if an earlier timer of the same key has not run. A borrowed key has no index in this shard.
+    func mustWait(_ item: KeyItem, _ timer: KeyTimer, isBorrowed: Bool) -> Bool {
+        let turn = Turn(item, timer)
+        if isBorrowed { return table.items(of: item.owner...item.owner).contains { Turn($0.key, $0.value) < turn } }
+        guard let first = firstOverdue(from: Turn(firstOf: item.owner)) else { return false }
+        return first < turn
     }
 
     /// Lets the timers take part in a move or a loan. A timer that has moved may fire a second time, which then finds it gone.
@@ -58,11 +124,13 @@ struct KeyTimers {
         let (removed, added) = work.visit(&table, named: .timers)
         if isBorrowed || removed.isEmpty && added.isEmpty { return }
         // A timer that returns unchanged may be firing already, and must not fire again with each loan.
-        var gone = Dictionary(uniqueKeysWithValues: removed.map { item, timer in (Alarm(item, timer), timer.serial) })
-        for (item, timer) in added where gone.removeValue(forKey: Alarm(item, timer)) != timer.serial {
-            alarms[Alarm(item, timer)] = timer.serial
+        func serials(of timers: [(KeyItem, KeyTimer)]) -> [Alarm: UInt64] {
+            Dictionary(uniqueKeysWithValues: timers.map { item, timer in (Alarm(item, timer), timer.serial) })
         }
-        for alarm in gone.keys { alarms.removeValue(forKey: alarm) }
+        let before = serials(of: removed)
+        let after = serials(of: added)
+        for (item, timer) in removed where after[Alarm(item, timer)] != timer.serial { disarm(item, timer) }
+        for (item, timer) in added where before[Alarm(item, timer)] != timer.serial { arm(item, timer) }
     }
 
     /// Gives each timer an alarm again, because a repair has dropped the transactions of the timers that were firing.
@@ -73,6 +141,7 @@ struct KeyTimers {
     mutating func visitState<Visitor: StateVisitor & ~Copyable>(with visitor: inout Visitor) throws(Visitor.Failure) {
         try visitor.visit(collection: &table, named: KeyTableName.timers.rawValue)
         try visitor.visit(collection: &alarms, named: "lockstep.alarms")
+        try visitor.visit(collection: &overdue, named: "lockstep.overdueTimers")
         try visitor.visit(&wakeUp, named: "lockstep.wakeUp")
     }
 }

@@ -31,7 +31,7 @@ extension ShardUpdate {
         for _ in 0..<Self.firingsPerWakeUp {
             guard let (alarm, serial) = shard.work.timers.alarms.first, alarm.due <= now.nanoseconds else { return }
             _ = try system.setTimer(ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: now)
-            shard.work.timers.alarms.removeValue(forKey: alarm)
+            shard.work.timers.ring(alarm)
         }
     }
 
@@ -39,13 +39,17 @@ extension ShardUpdate {
     func begin(_ firing: Firing) throws {
         let owner = firing.item.owner
         guard shard.state.halt == nil, shard.owns(Slot.of(digest: owner)), let timer = timer(of: firing) else { return }
+        // The commit decides this. Asking here too saves the loans.
+        if shard.work.timers.mustWait(firing.item, timer, isBorrowed: false) { return }
         let keys = ([owner] + timer.otherKeys).sorted()
         try carry(CrossShardTransaction(call: ShardMethod.fire.call(firing), caller: .timer, keys: keys))
     }
 
-    /// Runs a timer whose transaction has all its keys, unless the timer was cancelled or has run.
+    /// Runs a timer whose transaction has all its keys, unless the timer was cancelled, has run or must wait.
     func commit(_ firing: Firing) -> EncodedOutcome {
         guard let timer = timer(of: firing) else { return .result([]) }
+        let mustWait = shard.work.timers.mustWait(firing.item, timer, isBorrowed: isBorrowed(firing.item))
+        if mustWait, !firing.hasFailed { return .result([]) }
         set(nil, as: firing.item)
         if firing.hasFailed { return .result([]) }
         // Unlike the timer of a group, this timer can wait. So a full outbox may refuse it, as it refuses a task.
@@ -64,14 +68,16 @@ extension ShardUpdate {
     func postpone(_ timer: KeyTimer, as item: KeyItem) {
         var timer = timer
         let refusals = timer.refusals ?? 0
-        timer.due = (system.context.now + .seconds(1 << min(refusals, Self.doublingsMax))).nanoseconds
+        timer.retryAt = (system.context.now + .seconds(1 << min(refusals, Self.doublingsMax))).nanoseconds
         timer.refusals = refusals + 1
         set(timer, as: item)
     }
 
     func set(_ timer: KeyTimer?, as item: KeyItem) {
-        shard.work.timers.set(timer, as: item, isBorrowed: shard.borrowed.contains { $0.keys.contains(item.owner) })
+        shard.work.timers.set(timer, as: item, isBorrowed: isBorrowed(item))
     }
+
+    private func isBorrowed(_ item: KeyItem) -> Bool { shard.borrowed.contains { $0.keys.contains(item.owner) } }
 
     /// Returns the transaction that removes the timer of a failed transaction. The failure may have returned the timer's loan
     /// unchanged, and the timer would then fire for ever.
