@@ -36,7 +36,8 @@ package final class DurableReplica: Replica {
     private var takesAll = false
     /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
     private var catchUpEnd: UInt64?
-    private var onCaughtUp: (() -> Void)?
+    /// The closure of ``whenCaughtUp(_:)``, and the end of the log at that call.
+    private var onCaughtUp: (end: UInt64, body: () -> Void)?
     /// The callers that wait for the next snapshot, and those of the one that is being written.
     var snapshotRequests: [PendingReply] = []
     var nextSnapshot = GroupLog.SnapshotCause.due
@@ -109,7 +110,7 @@ package final class DurableReplica: Replica {
         // The other holders wait for this member's counter, so that is pushed first.
         if hasPersisted { return true }
         let hasRun = runCommitted()
-        if onCaughtUp != nil, !mayRunNext { onCaughtUp.take()?() }
+        if let end = onCaughtUp?.end, !mayRunNext, !awaitsOwnMark(upTo: end, in: core) { onCaughtUp.take()?.body() }
         snapshotIfDue()
         return hasRun || hasTaken
     }
@@ -118,7 +119,7 @@ package final class DurableReplica: Replica {
         hasDelivered: Bool, isMoreLeft: Bool
     ) {
         let (hasTaken, hasPersisted) = try take(from: &core, own: &own)
-        return (hasTaken || hasPersisted, mayRunNext)
+        return (hasTaken || hasPersisted, mayRunNext || onCaughtUp != nil)
     }
 
     package func isShort(_ query: OutgoingQuery) -> Bool { runner.isShort(query) }
@@ -258,7 +259,16 @@ package final class DurableReplica: Replica {
 
     /// Runs `body` when the poller has run the committed entries that came during the load, unless the replica is discarded first.
     func whenCaughtUp(_ body: @escaping () -> Void) {
-        if catchUpEnd != nil, mayRunNext { onCaughtUp = body } else { body() }
+        // Only a turn learns how many entries are committed, and the replica may have had no turn since its load.
+        onCaughtUp = (open.end.index, body)
+        queue.mark()
+    }
+
+    /// Returns true if entries up to an index wait for this member's own mark. A wait for other disks could last for ever, because the
+    /// group may need this member in place of a stuck holder.
+    private func awaitsOwnMark(upTo index: UInt64, in core: borrowing OrderedMulticast) -> Bool {
+        guard awaitsMarks, let holders else { return false }
+        return core.marked(by: 0).lowerBound < min(index, core.persisted(by: holders).lowerBound)
     }
 
     // MARK: - Work that follows the held entries

@@ -108,7 +108,14 @@ package final class GroupLog: Sendable {
         // The manifest comes before all other files.
         try node.wait(for: (group.name, { _ in }))
         try node.keepingLocked {
-            let file = try first.write(at: LogPosition(), to: node.store).file
+            let file: SnapshotWriter
+            do {
+                file = try first.write(at: LogPosition(), to: node.store).file
+            } catch let error as LogError {
+                // The other members would wait for this member to host the group, as long as its disk is full.
+                node.fail(LockstepError(error))
+                throw error
+            }
             let notes = try signer?.sign(first: file.snapshot, in: reader)
             let add: @Sendable (inout GroupHistory) -> Void = { history in
                 history.add(file.snapshot)
