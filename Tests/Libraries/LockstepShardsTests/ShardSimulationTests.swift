@@ -15,7 +15,17 @@ struct ShardSimulationTests {
         #expect(counts.count == 11 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
     }
 
-    @Test("The checkers notice each rule that is taken out", arguments: ShardBug.allCases)
+    @Test("A rolling upgrade of shards with one replica passes, with the seed that breaks without the rule on forms")
+    func singleReplicas() throws {
+        let breaking = (1...200 as ClosedRange<UInt64>).first {
+            ShardSimulation(seed: $0, faults: [], injectedBug: .newFormEarly).run().violation != nil
+        }
+        #expect(ShardSimulation(seed: try #require(breaking), faults: []).run().violation == nil)
+    }
+
+    @Test(
+        "The checkers notice each other rule that is taken out",
+        arguments: ShardBug.allCases.filter { $0 != .newFormEarly })
     func notices(injectedBug: ShardBug) {
         #expect(
             (1...200).contains {

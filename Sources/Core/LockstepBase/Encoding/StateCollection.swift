@@ -95,10 +95,7 @@ extension StateCollection {
         switch (try reader.readPresentHead(), Self.shape) {
         case (.array(let count), .array), (.set(let count), .set), (.map(let count), .map):
             try reader.readContents { reader in
-                for _ in 0..<count {
-                    let offset = reader.offset
-                    guard try addNext(&self, &reader) else { throw WireError.unordered(offset: offset) }
-                }
+                for _ in 0..<count { try addNew(from: &reader, with: addNext) }
             }
         case (.bytes(let count), .array): for byte in try reader.readRaw(count) { try add(byte: byte) }
         case (let head, let shape):
@@ -106,9 +103,13 @@ extension StateCollection {
         }
     }
 
-    package mutating func addNew(from reader: inout WireReader) throws {
+    /// Adds the next element, and throws if the collection has it already.
+    package mutating func addNew(
+        from reader: inout WireReader,
+        with addNext: (inout Self, inout WireReader) throws -> Bool = { try $0.add(from: &$1) }
+    ) throws {
         let start = reader.offset
-        guard try add(from: &reader) else { throw WireError.unordered(offset: start) }
+        guard try addNext(&self, &reader) else { throw WireError.unordered(offset: start) }
     }
 
     /// Adds an element of a standard array of bytes, in which elements have no heads.

@@ -23,7 +23,7 @@ package struct ShardSimulation: Sendable {
     /// Runs to the end, or to the first broken promise.
     package func run() -> ClusterSimulation.Result {
         var random = SeededRandom(seed: seed)
-        let setup = ShardSetup(&random, injectedBug: injectedBug)
+        let setup = ShardSetup(&random, hasFaults: !faults.isEmpty, injectedBug: injectedBug)
         guard let durable = setup.durable else {
             return ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
                 var scenario = ClusterScenario.drawForCoordination(&random, faults: faults)
@@ -105,18 +105,20 @@ struct ShardSetup: Sendable {
     let durable: DurableSetup?
     private(set) var tuning = ShardTuning()
 
-    init(_ random: inout SeededRandom, injectedBug: ShardBug?) {
+    init(_ random: inout SeededRandom, hasFaults: Bool, injectedBug: ShardBug?) {
         firstCount = random.pick(1...ShardWorkload.shardsMax)
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         let usualReplicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
         // The oldest replica sends a shard's messages, so with several replicas a new release seldom sends to an old release.
-        replicas = injectedBug == .newFormEarly ? 1 : usualReplicas
+        // A run without faults and bugs has the same setup, which shows that only the bug breaks it.
+        let mixesReleases = injectedBug == .newFormEarly || injectedBug == nil && !hasFaults
+        replicas = mixesReleases ? 1 : usualReplicas
         let way: Upgrade = durable != nil && random.oneIn(2) ? .atRestart : .rolling
         let upgrades = random.oneIn(2)
         switch injectedBug {
+        case _ where mixesReleases: upgrade = .rolling
         case nil: upgrade = upgrades ? way : nil
         case .noMigration, .ownParts: upgrade = way
-        case .newFormEarly: upgrade = .rolling
         // An upgrade makes a run several times longer, and the other bugs need none.
         default: upgrade = nil
         }

@@ -37,7 +37,11 @@ public struct SavedState: Sendable {
     {
         try withBytes(of: name) { bytes in
             var reader = WireReader(bytes)
-            return try Self.decoding(name) { try Value(wire: &reader, adding: add) }
+            return try Self.decoding(name) {
+                let value = try Value(wire: &reader, adding: add)
+                try reader.finish()
+                return value
+            }
         }
     }
 

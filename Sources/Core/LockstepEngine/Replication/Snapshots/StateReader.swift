@@ -139,10 +139,7 @@ public struct StateReader: Sendable {
         return try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
             guard head.tag == Value.shape.tag else { return nil }
             var value = Value()
-            try chunks.read(head.count) { reader in
-                let start = reader.offset
-                guard try add(&value, &reader) else { throw WireError.unordered(offset: start) }
-            }
+            try chunks.read(head.count) { try value.addNew(from: &$0, with: add) }
             return value
         }
     }
