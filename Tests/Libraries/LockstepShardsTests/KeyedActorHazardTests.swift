@@ -1,15 +1,17 @@
 import Foundation
-import LockstepShards
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import LockstepEngine
+@testable import LockstepShards
 
 @Replicated(key: Int.self)
 distributed actor Payer: ResultAware {
     private var received = 0
     private var outcomes = 0
     private var lastKey = 0
+    private var failures: [String] = []
 
     distributed func receive() { received += 1 }
 
@@ -25,6 +27,10 @@ distributed actor Payer: ResultAware {
     distributed func give(to other: Int) { withActor(other) { $0.received += 1 } }
 
     @Query distributed func counts() -> [Int] { [received, outcomes] }
+
+    @Query distributed func reasons() -> [String] { failures }
+
+    func effectFailed(_ failure: EffectFailure) { failures.append(failure.reason) }
 
     func effectSucceeded(_ result: EffectResult) {
         outcomes += 1
@@ -66,7 +72,29 @@ distributed actor LateReceiver {
     }
 }
 
+/// A value that counts how often it is decoded.
+struct Jewel: Codable {
+    static let decodings = Atomic(0)
+
+    var carats = 24
+
+    init() {}
+
+    init(from decoder: any Decoder) throws {
+        carats = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .carats)
+        // A schema is made by decoding placeholders.
+        if carats == 24 { Self.decodings.add(1, ordering: .relaxed) }
+    }
+}
+
 enum Plain {
+    @Replicated(key: Int.self)
+    distributed actor Safe {
+        private var jewels: [Jewel] = []
+
+        distributed func fill() { jewels.append(Jewel()) }
+    }
+
     @Replicated(key: UUID.self, level: 2)
     distributed actor Purse {
         @Migrated(from: "age", at: 2, up: { (age: Int) in age }, down: { $0 })
@@ -84,6 +112,15 @@ enum Plain {
 }
 
 enum Extended {
+    @Replicated(key: Int.self)
+    distributed actor Safe {
+        private var jewels: [Jewel] = []
+
+        distributed func fill() { jewels.append(Jewel()) }
+
+        @Query distributed func count() -> Int { jewels.count }
+    }
+
     @Replicated(key: UUID.self, level: 3)
     distributed actor Purse {
         @Migrated(from: "age", at: 2, up: { (age: Int) in age }, down: { $0 })
@@ -124,24 +161,84 @@ struct KeyedActorHazardTests {
         }
     }
 
-    @Test("A call that its receiver has lost does not hold the later calls for ever")
-    func lostCall() async throws {
+    /// Lets the payer 2 make a call that shard 0 of the payees postpones. The shard waits for a map, which is not hosted yet.
+    private func postponeCall(on cluster: TestCluster, receiver options: GroupOptions) async throws -> Payer.Sharded {
+        let payers = try await host("payers", on: cluster, isDurable: true)
+        // Only generic code can host one shard alone without a warning.
+        func hostShard<Replica: ReplicatedActor>(_ make: @escaping @Sendable (LockstepSystem) -> Replica) async throws
+        where Replica.Sharded: ShardedHandle<Replica>, Replica.Effect == Never {
+            _ = try await cluster["a"].host("payees/0", options: options) {
+                try Shard.make(0, of: "payees", ShardTuning(), in: $0, make)
+            }
+        }
+        try await hostShard { Payer(actorSystem: $0) }
+        try await payers[2].send(to: [2])
+        try await waitUntil { try await payers.shards.shard(0).group.status().timers == 1 }
+        return payers
+    }
+
+    @Test("A call that its receiver has lost fails, and the later calls go on", arguments: [0, 1])
+    func lostCall(laterCalls: Int) async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in
+            _ = try await postponeCall(on: cluster, receiver: GroupOptions())
+            try await cluster.restart()
             let payers = try await host("payers", on: cluster, isDurable: true)
             let payees = try await host("payees", on: cluster)
-            // The transactions of these timers keep the slot of the key 2 busy, so the call is postponed.
-            try await payees[2].planGifts(1000, to: 1)
-            try await waitUntil { try await payees[1].counts()[0] > 2 }
-            try await payers[2].send(to: [2])
-            try await waitUntil { try await payers.shards.shard(0).group.status().outbox == 0 }
-            try await payers[2].receive()
+            try await payers[2].send(to: Array(repeating: 2, count: laterCalls))
+            try await cluster.advanceClock(by: .seconds(60))
+            #expect(try await payers[2].reasons().map { $0.hasPrefix("outcomeUnknown") } == [true])
+            #expect(try await payees[2].counts()[0] == laterCalls)
+        }
+    }
+
+    @Test("A call that only waits in its receiver does not fail, also after a restart")
+    func waitingCall() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let formerPayers = try await postponeCall(on: cluster, receiver: durable)
+            try await cluster.advanceClock(by: .seconds(100))
+            #expect(try await formerPayers[2].reasons() == [])
             try await cluster.restart()
-            let laterPayers = try await host("payers", on: cluster, isDurable: true)
-            let laterPayees = try await host("payees", on: cluster)
-            try await laterPayers[2].send(to: [2, 3])
-            try await waitUntil { try await laterPayees[3].counts()[0] == 1 }
-            try await cluster.advanceClock(by: .seconds(86_400))
-            #expect(try await laterPayees[2].counts()[0] == 1)
+            let payers = try await host("payers", on: cluster, isDurable: true)
+            _ = try await host("payees", on: cluster, isDurable: true)
+            try await waitUntil { try await payers[2].counts()[1] == 1 }
+            try await cluster.advanceClock(by: .seconds(100))
+            #expect(try await payers[2].reasons() == [])
+            #expect(try await payers.shards.shard(0).group.status().timers == 0)
+        }
+    }
+
+    @Test("A client cannot bring an outcome to an actor's handler, alone or inside a query")
+    func outcomeFromClient() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let payers = try await host("payers", on: cluster)
+            let id = EffectID(group: "payers/0", place: EffectID.Place(version: 7, index: 0))
+            let keys = [try 2.digest]
+            let sender = KeyCalls.Sender(id: id, keys: keys, actorKey: try WireWriter.bytes(of: 2), receivers: [])
+            let settle = try ShardMethod.settle.call(
+                Settlement(sent: id, number: 1, sender: sender, outcome: .result([])))
+            var calls = CallList()
+            calls.append(settle)
+            calls.append(try ShardMethod.read.call(OrderedQuery(call: settle, keys: keys)))
+            let client = try await cluster["a"].connectClient()
+            let outcomes = try await client.shards(Payer.self, "payers").shards.shard(0).group.run(calls)
+            #expect(outcomes.map { ($0.error as? LockstepError)?.code } == [.unsupported, .unsupported])
+            #expect(try await payers[2].counts() == [0, 0])
+        }
+    }
+
+    @Test("An upgrade decodes a shard's snapshot once to check it, and once to load it")
+    func decodingsOfUpgrade() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let old = try await cluster["a"].host("safes", shards: 1, options: durable) { Plain.Safe(actorSystem: $0) }
+            try await old[1].fill()
+            try await old.shards.shard(0).group.takeSnapshot()
+            try await cluster.restart()
+            let before = Jewel.decodings.load(ordering: .relaxed)
+            let new = try await cluster["a"].host("safes", shards: 1, options: durable) {
+                Extended.Safe(actorSystem: $0)
+            }
+            #expect(try await new[1].count() == 1)
+            #expect(Jewel.decodings.load(ordering: .relaxed) - before == 2)
         }
     }
 

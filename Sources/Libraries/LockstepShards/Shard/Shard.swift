@@ -236,6 +236,10 @@ public final class Shard {
         else {
             return call.rejectUnknownMethod()
         }
+        // The arguments of these methods have outcomes, which name the types of errors to decode.
+        if actor.actorSystem.context.client != nil, ShardMethod.ofProtocol.contains(method) {
+            return call.fail(method.refusal)
+        }
         defer { if !method.isQuery { update.endStep() } }
         do {
             let result = try update.run(method, try call.argument() as [UInt8])

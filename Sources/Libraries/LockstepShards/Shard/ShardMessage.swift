@@ -220,8 +220,10 @@ enum ShardMethod: String, CaseIterable {
     case fire = "lockstep.fire(_:)"
     /// Brings a ``Settlement`` to its keys, as a transaction.
     case settle = "lockstep.settle(_:)"
-    /// Lets the calls go on that wait for an overdue call.
+    /// Begins the inquiries about postponed calls that are overdue.
     case sweep = "lockstep.sweep(_:)"
+    /// Throws if the postponed calls with a ticket may have been lost.
+    case inquire = "lockstep.inquire(_:)"
     /// Answers a ``ChangeQuery``.
     case changes = "lockstep.changes(_:)"
     /// Returns the ``ChangeNews`` after a sequence number.
@@ -247,6 +249,11 @@ enum ShardMethod: String, CaseIterable {
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.
     var mayBeNested: Bool { isQuery && self != .ask }
+
+    /// The error for a caller that may not use the method.
+    var refusal: LockstepError {
+        LockstepError(.unsupported, "Only a shard may call \(rawValue). Call one of the actor's own methods.")
+    }
 
     /// Decodes the argument of a call that ``call(_:)`` has made.
     static func argument<Argument: Decodable>(of call: EncodedCall) throws -> Argument {

@@ -15,7 +15,9 @@ extension ShardUpdate {
         var ticket: Int64 = 0
         switch system.origin {
         case .timer: caller = .timer
-        case .group(let address): caller = .group(address)
+        case .group(let address):
+            caller = .group(address)
+            ticket = ticketForGroups
         case .task:
             let slot = Slot.of(digest: keys.first ?? 0)
             if shard.state.epoch > 0, !shard.owns(slot) { return .moved(to: shard.state.pointers[slot]) }

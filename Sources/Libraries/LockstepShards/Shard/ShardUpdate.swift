@@ -58,6 +58,7 @@ struct ShardUpdate {
         case .retry: try retryMessages()
         case .read:
             let query: OrderedQuery = try WireReader.value(in: argument)
+            if let nested = ShardMethod(number: query.call.method), !nested.mayBeNested { throw nested.refusal }
             try shard.checkRunning()
             throw try accept(query.call, query.keys, isQuery: true)
         case .resume:
@@ -69,7 +70,8 @@ struct ShardUpdate {
         case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
         case .wake: try wake()
-        case .sweep: try releaseOverdueCalls()
+        case .sweep: try beginInquiries()
+        case .inquire: try confirm(WireReader.value(in: argument))
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
         case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))

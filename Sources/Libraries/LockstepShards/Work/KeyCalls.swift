@@ -32,14 +32,29 @@ struct KeyCalls {
         /// True if the order of the outbox is also the order in which the receiver runs the calls. Shards pass calls on, and so
         /// do not keep that order during a resize.
         let keepsOutboxOrder: Bool
+        /// The called group; nil for an external effect.
+        var target: GroupID?
         /// The call while it waits for earlier calls; nil once it is in the outbox.
         var held: OutgoingCall?
         /// The number of earlier calls that the call waits for.
         var awaited = 0
         /// The calls that wait for this call.
         var followers: [Name] = []
-        /// The time since which the call waits in a shard of its receiver, in nanoseconds.
-        var postponedAt: Int64?
+        /// Nil unless the call waits in a shard of its receiver, and no inquiry about the call is under way.
+        var postponement: Postponement?
+        /// The postponed call that this call asks about; nil for a call of the actor.
+        var subject: Postponement?
+    }
+
+    /// A receiver's answer that it will run a call later.
+    @Wire
+    struct Postponement: Codable, Sendable {
+        /// The call's identifier in the outbox.
+        let sent: EffectID
+        /// The receiver's ``ShardUpdate/ticketForGroups``.
+        let ticket: Int64
+        /// The time from which the sender asks whether the call is lost, in nanoseconds.
+        let inquiryDue: Int64
     }
 
     /// The last pending call of each key for each receiver.

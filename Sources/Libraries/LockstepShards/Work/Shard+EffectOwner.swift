@@ -32,7 +32,8 @@ extension Shard: EffectOwner {
             let name =
                 keys.isEmpty ? call.group.name : String(call.group.name.reversed().drop(while: \.isNumber).reversed())
             let receivers = (keys.isEmpty ? [0] : keys).map { StableHash.mix(StableHash.of(name), $0) }
-            let pending = KeyCalls.Pending(sender: sender(to: receivers), keepsOutboxOrder: keys.isEmpty, held: call)
+            let pending = KeyCalls.Pending(
+                sender: sender(to: receivers), keepsOutboxOrder: keys.isEmpty, target: call.group, held: call)
             staged.steps.append(.call(pending))
             return pending.sender.id
         case .effect(let effect):
@@ -62,10 +63,6 @@ extension Shard: EffectOwner {
     package var heldCalls: Int { work.calls.heldCount }
 
     package var needsKeys: Bool { actors != nil }
-
-    package func notePostponed(_ id: EffectID, at time: Timestamp) {
-        if let number = work.calls.sent[id] { work.calls.pending[number]?.postponedAt = time.nanoseconds }
-    }
 
     package func cancel(_ timer: EffectID) -> Bool {
         guard let item = timer.keyItem else { return false }

@@ -12,10 +12,6 @@ struct Settlement: Codable, Sendable {
 
 // The calls of one key for one receiver run in their order, in whichever shards they were left.
 extension ShardUpdate {
-    /// The time after which a call that its receiver has accepted no longer holds back later calls. A receiver that was restored or
-    /// repaired may have lost the call, and then never reports an outcome.
-    private static let outcomeDeadline = Duration.seconds(600)
-
     /// Puts an external effect into the outbox.
     func leave(effect: [UInt8], of sender: KeyCalls.Sender) {
         system.add(effect: effect, as: sender.id)
@@ -45,7 +41,7 @@ extension ShardUpdate {
         if call.awaited == 0 { try release([name]) }
     }
 
-    private func nextCallNumber() -> UInt64 {
+    func nextCallNumber() -> UInt64 {
         shard.work.calls.lastNumber += 1
         return shard.work.calls.lastNumber
     }
@@ -54,31 +50,6 @@ extension ShardUpdate {
     func add(follower: KeyCalls.Name, to number: UInt64) throws {
         guard shard.work.calls.pending[number] != nil else { return try release([follower]) }
         shard.work.calls.pending[number]?.followers.append(follower)
-        try planSweep()
-    }
-
-    private func planSweep() throws {
-        guard !exchange(&shard.work.calls.isSweepPlanned, with: true) else { return }
-        _ = try system.setTimer(ShardMethod.sweep.call(index), due: system.context.now + Self.outcomeDeadline)
-    }
-
-    /// Lets the followers of overdue calls go on.
-    func releaseOverdueCalls() throws {
-        shard.work.calls.isSweepPlanned = false
-        for (number, call) in shard.work.calls.pending where !call.followers.isEmpty {
-            guard let start = call.postponedAt,
-                Timestamp(nanoseconds: start) + Self.outcomeDeadline <= system.context.now
-            else {
-                try planSweep()
-                continue
-            }
-            shard.log?.error(
-                "later calls no longer wait for a call without an outcome",
-                because:
-                    "The receiver of \(call.sender.id) is suspended, or has lost the call in a restore or a repair.")
-            shard.work.calls.pending[number]?.followers = []
-            try release(call.followers)
-        }
     }
 
     /// Ends one wait of each of some calls, and puts those that wait for nothing else into the outbox.
@@ -116,6 +87,7 @@ extension ShardUpdate {
     func begin(_ settlement: Settlement) throws {
         shard.work.calls.sent.removeValue(forKey: settlement.sent)
         guard let call = shard.work.calls.pending.removeValue(forKey: settlement.number) else { return }
+        if let subject = call.subject { return try endInquiry(about: subject, with: settlement.outcome) }
         try release(call.followers)
         let isEffect = call.sender.receivers.isEmpty
         if isEffect, case .result = settlement.outcome { return }

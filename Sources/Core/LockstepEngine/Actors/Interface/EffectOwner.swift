@@ -16,7 +16,7 @@ package protocol EffectOwner: AnyObject {
     func cancel(_ timer: EffectID) -> Bool
 
     /// Notes that a call has left the outbox, and waits in a shard of its receiver.
-    func notePostponed(_ id: EffectID, at time: Timestamp)
+    func notePostponed(_ id: EffectID, ticket: Int64, in system: LockstepSystem)
 
     /// Returns the call that brings an outcome to the keys of a call or an effect; nil if that work belongs to the group.
     func settlement(of id: EffectID, with outcome: EncodedOutcome) -> EncodedCall?
@@ -36,4 +36,10 @@ package struct OutgoingCall: Codable, Sendable {
     /// The target's actor, as its schema spells it; nil for any actor.
     package let type: String?
     package let call: EncodedCall
+
+    package init(group: GroupID, type: String?, call: EncodedCall) {
+        self.group = group
+        self.type = type
+        self.call = call
+    }
 }

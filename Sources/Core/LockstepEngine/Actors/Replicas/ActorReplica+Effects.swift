@@ -92,8 +92,9 @@ extension ActorReplica {
     /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
         let id = EffectID(group: system.group, place: place)
-        if case .redirected = outcome {
-            system.effectOwner?.notePostponed(id, at: system.context.now)
+        if case .redirected(let redirection) = outcome {
+            guard case .postponed(let ticket) = redirection else { return }
+            system.effectOwner?.notePostponed(id, ticket: ticket, in: system)
             return
         }
         if driver.runsEffects, let failure = EffectFailure(id, outcome) {

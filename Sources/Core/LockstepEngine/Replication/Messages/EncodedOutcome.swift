@@ -109,7 +109,7 @@ package enum Redirection: Error, Codable, Sendable, Hashable, CustomStringConver
     case moved(to: Int)
     /// The query has not run, because an update or a move holds one of its keys.
     case busy
-    /// The update will run later, and its outcome will have this ticket.
+    /// The update will run later, and its caller can ask about it with this ticket.
     case postponed(ticket: Int64)
 
     package var description: String {

@@ -1,0 +1,76 @@
+// A receiver that has lost its state never reports the outcomes of the calls that it had postponed. A timeout could not tell that from a
+// receiver that is only suspended, and will still run the calls. So the sender asks the receiver.
+extension ShardUpdate {
+    /// The time for which a postponed call is without an outcome before each inquiry.
+    fileprivate static let inquiryInterval = Duration.seconds(30)
+    /// The most inquiries that one update begins.
+    private static let inquiriesPerSweep = 1024
+
+    /// The ticket for the postponed calls of other groups. It changes whenever calls may have been lost: with a new history of this
+    /// shard, and with the repair that a new history of another shard needs. It is never 0.
+    var ticketForGroups: Int64 {
+        let repairs = max(shard.state.epoch - 1, 0)
+        return Int64(bitPattern: StableHash.mix(system.context.history?.value ?? 0, UInt64(repairs)) | 1)
+    }
+
+    /// Answers an inquiry: throws if a call with this ticket may have been lost.
+    func confirm(_ ticket: Int64) throws(LockstepError) {
+        if ticket != ticketForGroups { throw Self.lostCall }
+    }
+
+    /// Asks the receivers about the postponed calls that are overdue.
+    func beginInquiries() throws {
+        shard.work.calls.isSweepPlanned = false
+        var begun = 0
+        for (number, call) in shard.work.calls.pending {
+            guard let postponement = call.postponement, let target = call.target else { continue }
+            guard postponement.inquiryDue <= system.context.now.nanoseconds, begun < Self.inquiriesPerSweep else {
+                try shard.planSweep(in: system)
+                continue
+            }
+            let question = try ShardMethod.inquire.call(postponement.ticket)
+            let id = try system.add(callOfKeys: OutgoingCall(group: target, type: nil, call: question))
+            let inquiry = nextCallNumber()
+            shard.work.calls.sent[id] = inquiry
+            shard.work.calls.pending[inquiry] = KeyCalls.Pending(
+                sender: call.sender, keepsOutboxOrder: false, subject: postponement)
+            shard.work.calls.pending[number]?.postponement = nil
+            begun += 1
+        }
+    }
+
+    /// Lets a call wait on if its receiver has confirmed the ticket, and fails the call otherwise.
+    func endInquiry(about subject: KeyCalls.Postponement, with answer: EncodedOutcome) throws {
+        if case .result = answer { return shard.notePostponed(subject.sent, ticket: subject.ticket, in: system) }
+        guard let number = shard.work.calls.sent[subject.sent], let call = shard.work.calls.pending[number] else {
+            return
+        }
+        let outcome = EncodedOutcome(.failure(Self.lostCall))
+        try begin(Settlement(sent: subject.sent, number: number, sender: call.sender, outcome: outcome))
+    }
+
+    private static let lostCall = LockstepError(
+        .outcomeUnknown,
+        "The receiver has accepted the call, and was then restored, repaired, deleted or begun anew. Check its state before you repeat the call."
+    )
+}
+
+extension Shard {
+    package func notePostponed(_ id: EffectID, ticket: Int64, in system: LockstepSystem) {
+        // The logs of Lockstep 0.1.0 have no tickets for groups.
+        guard ticket != 0, let number = work.calls.sent[id] else { return }
+        let due = system.context.now + ShardUpdate.inquiryInterval
+        work.calls.pending[number]?.postponement = .init(sent: id, ticket: ticket, inquiryDue: due.nanoseconds)
+        do {
+            try planSweep(in: system)
+        } catch {
+            log?.error("the inquiry about a postponed call cannot be planned", because: "\(error)")
+        }
+    }
+
+    fileprivate func planSweep(in system: LockstepSystem) throws {
+        guard !work.calls.isSweepPlanned else { return }
+        _ = try system.setTimer(ShardMethod.sweep.call(0), due: system.context.now + ShardUpdate.inquiryInterval)
+        work.calls.isSweepPlanned = true
+    }
+}
