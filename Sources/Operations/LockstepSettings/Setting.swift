@@ -100,6 +100,10 @@ package struct Setting: Sendable {
             "memoryLimitBytes", \.memoryLimitBytes, Formats.size.optional,
             "The resident memory at which the node refuses new updates. If not set, 80 % of the cgroup's limit."),
         Setting(
+            "reads", \.reads, .choice(["leased": .leased, "ordered": .ordered]), default: "leased",
+            "Whether reads by key rely on the node's lease, or take a round. Use `ordered` if a host's clock may stand still."
+        ),
+        Setting(
             "ringBytes", \.ringBytes, Formats.size, default: "1MiB",
             "The size of each group's send buffer (ring), a power of two. A call above a quarter of it is a large call."
         ),

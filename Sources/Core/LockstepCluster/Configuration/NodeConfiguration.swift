@@ -109,6 +109,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     ///
     /// The updates of other members still run, so give all members the same limit. See ``GroupOptions/allowedAtMemoryLimit``.
     public var memoryLimitBytes: Int?
+    /// The way in which this node answers queries by key, the store's reads, and all other queries with the consistency `leased`.
+    public var reads = Reads.leased
     /// Nil unless the node belongs to a test cluster.
     package var testHooks: TestHooks?
 
@@ -299,4 +301,16 @@ public struct NodeConfiguration: Sendable, Hashable {
 extension NodeConfiguration {
     /// Returns the least number of seeds in the first view.
     package static func quorum(of seeds: [NodeAddress]) -> Int { seeds.count / 2 + 1 }
+}
+
+extension NodeConfiguration {
+    /// A way to keep reads linearizable.
+    public enum Reads: Sendable, Hashable {
+        /// A read sends no message while the node holds its lease. The hosts' monotonic clocks must not stop, and their rates must
+        /// differ by less than a tenth. Setting the time of day does no harm.
+        case leased
+        /// Each read takes a round with all replicas, and assumes nothing of clocks. Choose this for virtual machines that may be
+        /// suspended together with their clocks.
+        case ordered
+    }
 }

@@ -82,7 +82,8 @@ extension ActorDescription {
     private var keyedMapsMember: String {
         let items = properties.flatMap {
             $0.lines { property in
-                guard property.isKeyedMap, !property.isConstant else { return [] }
+                guard !property.isConstant else { return [] }
+                guard property.isKeyedMap else { return ["maps.hasPerShardState = true"] }
                 if keyType != nil, property.migrations.isEmpty {
                     return ["LockstepShards.ActorTable<\(name)>.add(to: &maps, named: \(property.label))"]
                 }

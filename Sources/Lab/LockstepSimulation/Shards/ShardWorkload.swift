@@ -18,6 +18,8 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     unowned let world: ClusterWorld
     /// True once a program has found all calls after the faults, with no slot moving or held.
     var isVerified = false
+    /// For each program, a closure that lets it read a key at once.
+    fileprivate var readers: [(String) -> Void] = []
 
     init(_ world: ClusterWorld, _ setup: ShardSetup, _ book: ShardBook) {
         self.world = world
@@ -68,7 +70,7 @@ final class ShardWorkload: Workload, @unchecked Sendable {
 
     var counts: [String: Int] { book.counts }
 
-    func dissolve() {}
+    func dissolve() { readers = [] }
 }
 
 /// The callers of one node.
@@ -124,6 +126,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
                 ShardWorkload.family, count: setup.firstCount, on: member, setup.options, tuning, make
             ) { try await member.host($0, placement: setup.placement, options: $1, $2) }
             let handle = Handle(shards)
+            workload.readers.append { [weak self] in self?.beginReading($0, handle) }
             await withDiscardingTaskGroup { tasks in
                 for _ in 0..<2 { tasks.addTask { await self.call(handle) } }
             }
@@ -141,7 +144,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
 
     private func call(_ handle: some ChronicleHandle) async {
         while isAlive, !world.isHealed {
-            do {
+            await reportingErrors {
                 switch world.random.pick(0...15) {
                 case 0...5: try await add(handle, count: world.random.pick(1...3))
                 case 6: try await raceWithLoan(handle)
@@ -151,10 +154,6 @@ private final class ShardProgram: Program, @unchecked Sendable {
                 case 13: try await readAll(handle)
                 default: resize(handle)
                 }
-            } catch let violation as Violation {
-                if isAlive { world.report(violation) }
-            } catch {
-                if isAlive { engine.process.note("is told: \(error)") }
             }
             guard isAlive, (try? await sleep(for: .microseconds(world.random.pick(0...30_000)))) != nil else { return }
         }
@@ -166,19 +165,37 @@ private final class ShardProgram: Program, @unchecked Sendable {
 
     /// Begins some updates in a pipeline, and then awaits them.
     private func add(_ handle: some ChronicleHandle, count: Int) async throws {
-        var begun: [(number: UInt64, call: Call<[Int]>)] = []
+        var begun: [(number: UInt64, key: String, call: Call<[Int]>)] = []
         for _ in 0..<count where isAlive {
             let keys = someKeys()
             let number = book.begin(keys, after: begun.last?.number)
             engine.process.note("makes call \(number) for \(keys)")
             if let call = try await outcome(of: number, { try await handle.beginAdding(number, to: keys) }) {
-                begun.append((number, call))
+                begun.append((number, keys[0], call))
             }
         }
-        for (number, call) in begun {
+        for (number, key, call) in begun {
             if let positions = try await outcome(of: number, { try await call.value }) {
                 try book.note(number, at: positions)
+                // The other replicas may not have run the update yet.
+                for read in workload.readers { world.clock.schedule(after: 0) { read(key) } }
             }
+        }
+    }
+
+    private func beginReading(_ key: String, _ handle: some ChronicleHandle) {
+        guard isAlive, engine.process.runs else { return }
+        engine.begin { [self] in await reportingErrors { try await read([key], handle) } }
+        engine.process.wake()
+    }
+
+    private func reportingErrors(_ step: () async throws -> Void) async {
+        do {
+            try await step()
+        } catch let violation as Violation {
+            if isAlive { world.report(violation) }
+        } catch {
+            if isAlive { engine.process.note("is told: \(error)") }
         }
     }
 

@@ -4,7 +4,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     public let id: GroupID
     let groups: ShardGroups<Replica>
     private let router: ShardRouter
-    var consistency = Consistency.linearizable
+    var consistency = Consistency.leased
     /// The time limit of a call, in nanoseconds.
     var timeout: Int64
 
@@ -49,7 +49,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// Returns when the shards have begun, and this process can call each of them.
     package func openAll() async throws { try await groups.open(first: groupCount) }
 
-    /// Returns the shards with another consistency for their queries.
+    /// Returns the shards with another consistency for their queries. The default is `leased`.
     public func reading(_ consistency: Consistency) -> Shards {
         var shards = self
         shards.consistency = consistency

@@ -3,6 +3,7 @@
 @_documentation(visibility: internal)
 public struct LocalKeys {
     fileprivate let shard: Shard
+    fileprivate let passedKeys: PendingKeys?
     /// True if the shard can use every key, because it is the only shard or the actor has no shards.
     public let containsAll: Bool
 
@@ -12,6 +13,15 @@ public struct LocalKeys {
     /// Returns whether the shard can use the keys at a position.
     public func contains(_ position: KeyPosition) -> Bool { containsAll || shard.scope.permits(position.rawValue) }
 
+    /// True if the running query passes pending updates. It may then read only its ``KeyFootprint``, and keys that are up to date.
+    public var passesUpdates: Bool { passedKeys != nil }
+
+    /// The time of the last update that the running query passes; nil if it passes none.
+    public var timeOfPassedUpdates: Timestamp? { passedKeys?.time }
+
+    /// Returns false if the running query passes an update that may change the keys at a position.
+    public func isUpToDate(_ position: KeyPosition) -> Bool { passedKeys?.contains(position.rawValue) != true }
+
     /// Returns the consecutive slots, from `slot` on, in which the shard can use all keys. The range may be empty.
     public func slots(from slot: Int) -> Range<Int> {
         let rest = slot..<Slot.count
@@ -19,7 +29,33 @@ public struct LocalKeys {
     }
 }
 
-extension ReplicatedActor where Sharded: ShardedHandle<Self> {
+/// The state that a call may read or change.
+@_documentation(visibility: internal)
+public enum KeyFootprint {
+    /// The keys that the method names in ``Keyed(by:)``; the whole shard for a method without keys.
+    case namedKeys
+    /// The keys at these positions.
+    case keys([KeyPosition])
+    /// Any key, the `@PerShard` properties and the context.
+    case wholeShard
+}
+
+/// A sharded actor whose methods may call `withLocalKeys`.
+///
+/// Lockstep cannot know the keys of such methods. So the actor's queries wait for the pending updates of all keys, unless the actor
+/// implements ``footprint(of:)``.
+@_documentation(visibility: internal)
+public protocol LocalKeysUser: ReplicatedActor {
+    /// Returns the state that a call may use, from its arguments. A footprint that is too small lets queries return old values.
+    static func footprint(of call: inout Delivery) throws -> KeyFootprint
+}
+
+extension LocalKeysUser {
+    /// Returns ``KeyFootprint/wholeShard``.
+    public static func footprint(of call: inout Delivery) -> KeyFootprint { .wholeShard }
+}
+
+extension LocalKeysUser where Sharded: ShardedHandle<Self> {
     /// Lets the running method use keys that it has not named, as far as its shard has them.
     ///
     /// ```swift
@@ -42,12 +78,14 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
     public func withLocalKeys<Value>(_ body: (LocalKeys) throws -> Value) throws -> Value {
         let shard = Sharded.shardOf(self)
         try shard.checkRunning()
-        let local = LocalKeys(shard: shard, containsAll: shard.hasAllSlots)
+        let local = LocalKeys(shard: shard, passedKeys: actorSystem.passedKeys, containsAll: shard.hasAllSlots)
         // A handler without keys has no method around it that would commit its work.
         defer { if shard.hasStagedWork, !shard.scope.isActive { shard.commitStagedWork(in: self) } }
         return try shard.scope.widen(to: local.containsAll ? .all : .slots(of: shard)) { try body(local) }
     }
+}
 
+extension ReplicatedActor where Sharded: ShardedHandle<Self> {
     /// Returns false if the running method's changes will be undone, because the entries that it has borrowed cannot travel back.
     /// Effects are not undone, so a method asks before it announces its changes.
     @_spi(Services)

@@ -8,6 +8,8 @@ public struct KeyedMapList: Sendable {
         uniqueKeysWithValues: KeyTableName.allCases.map { ($0.rawValue, $0.rawValue) })
     /// The lowest level of a release that can read the entries that this release sends.
     private(set) var leastReaderLevel = 1
+    /// True if the actor also has a `@PerShard` property.
+    public var hasPerShardState = false
 
     /// Creates a list without maps.
     public init() {}

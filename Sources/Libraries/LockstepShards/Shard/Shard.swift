@@ -64,6 +64,8 @@ public final class Shard {
         case transaction
         /// A query without keys runs, and sees only some slots.
         case slotQuery
+        /// The shard only wants to know the keys of a call, and runs no method.
+        case findingKeys
     }
 
     // The names of the shard's two values in snapshots.
@@ -74,8 +76,14 @@ public final class Shard {
     @exclusivity(unchecked) var place: (family: GroupID, index: Int)?
     private(set) var tuning = ShardTuning()
     private(set) var keyedMaps = KeyedMapList()
-    /// Returns the numbers of the methods that name keys.
-    private(set) var keyedMethods: () -> Set<UInt32> = { [] }
+    /// The numbers of the methods that name keys. The schema is only made if they are needed.
+    private(set) lazy var keyedMethods = Set(
+        (schema()?.methods ?? []).filter { $0.keys != nil }.flatMap(\.forms).map(\.number))
+    private var schema: () -> ActorSchema? = { nil }
+    /// The actor's type, if its methods may use keys that they do not name.
+    private(set) var localKeysUser: (any LocalKeysUser.Type)?
+    /// The result of a delivery in ``Mode/findingKeys``.
+    var foundKeys: NamedKeys?
     private(set) var log: ShardLog?
     @exclusivity(unchecked) var state = State()
     /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
@@ -105,10 +113,12 @@ public final class Shard {
             shard.place = (family, index)
             shard.tuning = tuning
             shard.keyedMaps = Actor.Sharded.keyedMaps
-            shard.keyedMethods = { Set(Actor.schema.methods.filter { $0.keys != nil }.flatMap(\.forms).map(\.number)) }
+            shard.schema = { Actor.schema }
+            shard.localKeysUser = Actor.self as? any LocalKeysUser.Type
             shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
             actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))
             actor.actorSystem.effectOwner = shard
+            if !shard.keyedMaps.hasPerShardState || shard.localKeysUser != nil { actor.actorSystem.keyFinder = shard }
             shard.update(of: actor)?.protectMaps()
         }
         actor.inIsolationOfItsMaker(attach)
@@ -140,8 +150,14 @@ public final class Shard {
     public func admits<Actor: ReplicatedActor>(
         _ call: inout Delivery, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor
     ) -> Bool where Actor.Sharded: ShardedHandle<Actor> {
+        guard mode != .findingKeys else {
+            foundKeys = keys
+            return false
+        }
         do {
             try state.endedClients?.check(actor.actorSystem.context.client, in: actor.id.group)
+            // Only the method's own use of the context can show in its result.
+            if isQuery { actor.actorSystem.wasContextRead = false }
             if try mayRun(keys, isQuery: isQuery) { return true }
             let update = update(of: actor)
             defer { update?.endStep() }

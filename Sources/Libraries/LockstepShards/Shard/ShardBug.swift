@@ -30,4 +30,6 @@ package enum ShardBug: String, CaseIterable, Sendable {
     case lastCallStays = "last-call-stays"
     /// The changes of a borrowed key do not return with its loan.
     case changesStay = "changes-stay"
+    /// A query passes the pending updates of its own keys.
+    case noMarks = "no-marks"
 }

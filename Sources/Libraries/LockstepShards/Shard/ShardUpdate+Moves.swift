@@ -28,7 +28,7 @@ extension ShardUpdate {
     /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its
     /// later calls could pass such a call.
     private func checkEarlyWork() throws(LockstepError) {
-        lazy var keyed = shard.keyedMethods()
+        lazy var keyed = shard.keyedMethods
         guard system.hasWork(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
             return
         }

@@ -93,7 +93,8 @@ extension Session {
                 server.dispatcher.refreshLayout()
                 if request.watched == nil { request.commands = CommandList(Array(request.commands.prefix(1))) }
                 route = .keys(positions(of: request))
-            case nil: break
+            // A query that names its keys waits for their pending writes, and holds up no other client.
+            case nil: if !asUpdate { route = .keys(positions(of: request)) }
             }
             if caller.hasGivenUp { throw CancellationError() }
         }

@@ -22,6 +22,8 @@ package final class Command: Sendable {
         package static let atNode = Flags(rawValue: 1 << 5)
         /// The command may publish a message, so its request needs a ``Request/publisher``.
         package static let publishes = Flags(rawValue: 1 << 6)
+        /// The command may use keys that are not among its arguments, or the cache of scripts.
+        static let undeclaredKeys = Flags(rawValue: 1 << 7)
     }
 
     /// The places of a command's keys among its name and arguments.
@@ -80,6 +82,9 @@ package final class Command: Sendable {
     package var joinsPipelines: Bool {
         awaits == nil && subcommands.isEmpty && !flags.contains(.atNode) && !flags.contains(.allKeys)
     }
+
+    /// True if the command uses no state but that of ``keys(in:)``.
+    var declaresAllKeys: Bool { flags.isDisjoint(with: [.allKeys, .undeclaredKeys]) }
 
     /// Throws unless the command has a number of words that it can have, and a subcommand that it knows.
     package func checkArity(of words: [ByteString]) throws(CommandError) {

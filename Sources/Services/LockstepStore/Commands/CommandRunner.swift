@@ -21,7 +21,7 @@ package struct CommandRunner: Sendable {
 
         /// Runs requests as one linearizable query.
         package nonisolated(nonsending) func read(_ requests: [Request]) async throws -> [Response] {
-            try await handle.read(requests, Reading())
+            try await handle.reading(.leased).read(requests, Reading())
         }
     }
 

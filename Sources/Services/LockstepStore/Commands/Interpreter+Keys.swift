@@ -23,9 +23,11 @@ extension Command {
         Command("pexpiretime", 2) { try $0.readDeadline(.unixMilliseconds) },
         Command("watch", -2, .noScript, keys: .all) { try $0.watch() },
         Command("memory", -2, keys: .second, subcommands: ["USAGE": -3]) { try $0.memoryUsage() },
-        Command("sort", -2, [.grow, .linear], keys: .found(SortOptions.keys)) { try $0.sort(mayStore: true) },
-        Command("sort_ro", -2, .linear) { try $0.sort(mayStore: false) },
-        Command("scan", -2, keys: .none) { try $0.scanKeys() },
+        Command("sort", -2, [.grow, .linear, .undeclaredKeys], keys: .found(SortOptions.keys)) {
+            try $0.sort(mayStore: true)
+        },
+        Command("sort_ro", -2, [.linear, .undeclaredKeys]) { try $0.sort(mayStore: false) },
+        Command("scan", -2, .undeclaredKeys, keys: .none) { try $0.scanKeys() },
         Command("keys", 2, .allKeys, keys: .none) { try $0.listKeys() },
         Command("randomkey", 1, .allKeys, keys: .none) { try $0.randomKey() },
         Command("dbsize", 1, .allKeys, keys: .none) {

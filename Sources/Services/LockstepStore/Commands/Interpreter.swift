@@ -18,7 +18,7 @@ final class Interpreter {
     private static let workMax = 1 << 32
     /// The most elements that a command with a negative count may repeat. Each takes memory before the reply's limit applies.
     private static let repeatedElementsMax = 10_000_000
-    private static let table = CommandTable(Command.all)
+    static let table = CommandTable(Command.all)
 
     let keys = Keyspace()
     /// The shard's scripts by their hashes, which the shard lends together with its keys.
@@ -68,7 +68,7 @@ final class Interpreter {
                 try runTransaction(watching: watched)
             } else {
                 for command in request.commands {
-                    guard keys.work < Self.usualWork else { break }
+                    guard keys.work < Self.usualWork, !mustWait(command) else { break }
                     try checkPresence(for: command)
                     try run(command)
                     response.count += 1
@@ -125,6 +125,12 @@ final class Interpreter {
 
     /// Returns nil for a malformed command, which gets its error when it runs.
     private func command(of words: [ByteString]) -> Command? { try? table.command(of: words) }
+
+    /// Returns true if a command of a query may use a key that has a pending write.
+    private func mustWait(_ words: [ByteString]) -> Bool {
+        guard local.passesUpdates, let command = command(of: words) else { return false }
+        return !command.declaresAllKeys || !command.positions(in: words).allSatisfy(local.isUpToDate)
+    }
 
     /// Stops before a command whose keys or script this shard does not have.
     private func checkPresence(for words: [ByteString]) throws(Response.Stop) {

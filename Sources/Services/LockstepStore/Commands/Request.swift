@@ -70,7 +70,8 @@ package struct Response: Codable, Sendable {
 
     /// The replies in the Redis protocol.
     package var replies: [UInt8] = []
-    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the commands have taken long.
+    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the commands have taken long, or
+    /// if a query has met a pending write.
     package var count = 0
     package var stop: Stop?
     /// The end of each reply of a transaction; nil if a watched key has changed, or the transaction was refused.

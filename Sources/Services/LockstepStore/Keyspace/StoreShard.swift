@@ -208,8 +208,9 @@ distributed actor StoreShard: ResultAware {
         keys.settings = settings
         keys.database = database
         keys.isQuery = reading != nil
-        keys.time = max(context.now, reading?.time ?? context.now)
         return try withLocalKeys { local in
+            let lastUpdate = local.timeOfPassedUpdates ?? context.now
+            keys.time = max(lastUpdate, reading?.time ?? lastUpdate)
             exchangeState(with: &keys.state)
             defer {
                 if let reportViolation, reading == nil {
@@ -334,7 +335,8 @@ struct Backlog: Codable, Sendable {
 @Wire
 struct Reading: Codable, Sendable {
     var time = Timestamp.present
-    var seed = UInt64.random(in: 0 ... .max)
+    /// The clock varies enough for `SRANDMEMBER`, and needs no system call.
+    var seed = StableHash.mix(UInt64(bitPattern: Timestamp.present.nanoseconds), 0)
 }
 
 /// A key with its state, as the typed interface reads it.

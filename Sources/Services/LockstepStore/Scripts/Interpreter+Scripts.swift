@@ -3,20 +3,20 @@ import LockstepShards
 extension Command {
     /// The commands that run and manage scripts, and the commands of a node that a script may use too.
     static let scripting = [
-        Command("eval", -3, [.write, .noScript, .publishes], keys: .counted(index: 2)) {
+        Command("eval", -3, [.write, .noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: false, mayWrite: true)
         },
-        Command("evalsha", -3, [.write, .noScript, .publishes], keys: .counted(index: 2)) {
+        Command("evalsha", -3, [.write, .noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: true)
         },
-        Command("eval_ro", -3, [.noScript, .publishes], keys: .counted(index: 2)) {
+        Command("eval_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: false, mayWrite: false)
         },
-        Command("evalsha_ro", -3, [.noScript, .publishes], keys: .counted(index: 2)) {
+        Command("evalsha_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: false)
         },
         Command(
-            "script", -2, [.write, .noScript], keys: .none,
+            "script", -2, [.write, .noScript, .undeclaredKeys], keys: .none,
             subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]
         ) { try $0.manageScripts() },
         Command("publish", 3, [.atNode, .publishes], keys: .none) { try $0.publish(isSharded: false) },

@@ -48,6 +48,7 @@ struct SettingsTests {
         expected.stallTimeout = .seconds(5)
         expected.diskTimeout = .seconds(6)
         expected.memoryLimitBytes = 2 << 30
+        expected.reads = .ordered
         expected.regionBytes = 64 << 20
         expected.ringBytes = 8192
         expected.pollers = .numaNodes([0, 1])
@@ -62,7 +63,7 @@ struct SettingsTests {
             "LAG_LIMIT": "80ms", "QUARANTINE_TIME": "7s",
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
-            "MONITORING_PASSWORD": "sesame",
+            "MONITORING_PASSWORD": "sesame", "READS": "ordered",
             "RDMA_GID_INDEX": "3", "RDMA_PARTITION_KEY": "0x8001", "RDMA_TRAFFIC_CLASS": "106",
             "RDMA_SERVICE_LEVEL": "5",
         ])

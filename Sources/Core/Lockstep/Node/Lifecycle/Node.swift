@@ -320,3 +320,15 @@ public final class Node: Sendable {
 }
 
 extension Node: GroupHost {}
+
+extension Node {
+    /// Runs a test's `body` while this node's log writes nothing, as if its disk were slow.
+    package nonisolated(nonsending) func withPausedDisk<Value>(_ body: nonisolated(nonsending) () async throws -> Value)
+        async rethrows -> Value
+    {
+        let log = lifecycle.incarnation.registry.pollers.log
+        log?.holdWrites()
+        defer { log?.releaseWrites() }
+        return try await body()
+    }
+}

@@ -54,6 +54,9 @@ public final class LockstepSystem: DistributedActorSystem {
         /// True inside ``LockstepSystem/checkingLimits(_:)``.
         var isCheckingLimits = false
         weak var effectOwner: (any EffectOwner)?
+        weak var keyFinder: (any KeyFinder)?
+        var passedKeys: PendingKeys?
+        var wasContextRead = false
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
@@ -115,6 +118,7 @@ public final class LockstepSystem: DistributedActorSystem {
     public var context: UpdateContext {
         get {
             checkInside()
+            running.value.wasContextRead = true
             return running.value.context
         }
         set {
@@ -152,6 +156,24 @@ public final class LockstepSystem: DistributedActorSystem {
     package var effectOwner: (any EffectOwner)? {
         get { running.value.effectOwner }
         set { running.value.effectOwner = newValue }
+    }
+
+    /// The shard that finds the keys of calls; nil if every call may use all state.
+    package var keyFinder: (any KeyFinder)? {
+        get { running.value.keyFinder }
+        set { running.value.keyFinder = newValue }
+    }
+
+    /// The keys of the pending updates that the running query passes; nil if it passes no update.
+    package internal(set) var passedKeys: PendingKeys? {
+        get { running.value.passedKeys }
+        set { running.value.passedKeys = newValue }
+    }
+
+    /// True if ``context`` was read since this was last set to false.
+    package var wasContextRead: Bool {
+        get { running.value.wasContextRead }
+        set { running.value.wasContextRead = newValue }
     }
 
     private var nextEffectID: EffectID {

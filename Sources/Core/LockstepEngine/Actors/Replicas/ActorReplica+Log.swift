@@ -109,6 +109,7 @@ extension ActorReplica: RunnerHost {
                 replica.use(other)
                 replica.system.isReplaying = true
                 replica.loggedView = nil
+                replica.pendingKeys = PendingKeys()
                 replica.counts.value.updates = state.header.updates
                 if let view = state.header.view { replica.enter(view) }
             }

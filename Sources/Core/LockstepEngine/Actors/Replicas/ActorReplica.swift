@@ -36,6 +36,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     var epoch: (view: ClusterView, replicas: [ClusterView.Member], level: Int)?
     /// The last view in the log of a durable group.
     var loggedView: LoggedView?
+    var pendingKeys = PendingKeys()
     package var skippedEntries: Set<LogEntryID> = []
     /// Nil unless this is the hosted replica of a durable group.
     package var crashNote: CrashNote?
@@ -442,7 +443,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         if audit.value.isDue(updates) { report(on: actor) }
     }
 
-    private func answer(_ query: OutgoingQuery, on actor: isolated Actor) {
+    func answer(_ query: OutgoingQuery, on actor: isolated Actor) {
         guard !query.reply.isAnswered else { return }
         system.beginQuery(from: system.place)
         switch query.content {

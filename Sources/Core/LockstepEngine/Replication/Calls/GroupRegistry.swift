@@ -117,7 +117,7 @@ package final class GroupRegistry: Sendable {
         SendQueue(
             group: group, shard: shard, ringSize: ringSize, poller: poller, region: region, catalogue: catalogueQueue,
             changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts,
-            bulk: options.durability == .inMemory ? pollers.bulk : nil
+            bulk: options.durability == .inMemory ? pollers.bulk : nil, trustsLease: configuration.reads == .leased
         )
     }
 

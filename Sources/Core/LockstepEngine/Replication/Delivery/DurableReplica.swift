@@ -24,6 +24,8 @@ package final class DurableReplica: Replica {
     private var steps: Deque<Step> = []
     /// The end of the entries that were handed to the actor.
     var applied = LogPosition()
+    /// The index up to which the actor knows the keys of the held records.
+    private var keysMarkedUpTo: UInt64 = 0
     /// The index up to which entries may run.
     package private(set) var committed: UInt64 = 0
     /// One bit for the place of each holder; nil until the holder set is established.
@@ -72,6 +74,8 @@ package final class DurableReplica: Replica {
             case .queries, .call, .runsEffects: 0
             }
         }
+
+        var record: LogRecord? { if case .record(let record, _) = self { record } else { nil } }
 
         func run(on runner: any MessageRunner) {
             switch self {
@@ -280,19 +284,63 @@ package final class DurableReplica: Replica {
             guard let refusal = fenceRefusal else { return holdCaller(.queries(queries)) }
             return InFlight.queries(queries).fail(refusal, queries: refusal)
         }
-        guard !isIdle else { return runner.answer(queries) }
+        guard !isIdle else { return answerNow(queries) }
         if isLive { runner.answer(queries.filter { $0.way == .local }) }
         let later = queries.filter { !isLive || $0.way != .local }
         if !later.isEmpty { holdCaller(.queries(later)) }
+    }
+
+    /// An update runs nowhere before every holder has reported it on disk. So a holder's query need not wait for any later update.
+    package func takeLeased(from unordered: inout UnorderedQueries, place: Int) {
+        let isCaughtUp = isLive && catchUpEnd == nil
+        guard isCaughtUp, !isFenced, let session, let holders, holders >> place & 1 == 1 else { return }
+        let queries = unordered.takeLeased()
+        guard !queries.isEmpty else { return }
+        let persisted = session.persisted
+        guard persisted > applied.index else { return answerNow(queries) }
+        let end = endOfSteps(upTo: persisted)
+        let start = endOfSteps(upTo: keysMarkedUpTo)
+        let records = steps[start..<end].compactMap(\.record)
+        keysMarkedUpTo = persisted
+        runner.command { [applied] runner in
+            if !session.hasEnded { runner?.answer(queries, passing: records, after: applied.index) }
+        }
+        // A dedicated thread answers later, and then skips the queries here.
+        let waiting = queries.filter { !$0.reply.isAnswered }
+        guard !waiting.isEmpty else { return }
+        steps.insert(.queries(waiting), at: end)
+        dropAnsweredCallers()
+    }
+
+    /// Returns the place after the last held record that has an entry up to an index.
+    private func endOfSteps(upTo index: UInt64) -> Int {
+        let last = steps.lastIndex { $0.record.map { $0.start.index < index } == true }
+        return last.map { $0 + 1 } ?? 0
+    }
+
+    /// Answers queries after the entries that were handed to the actor. A dedicated thread skips those entries if the replica is
+    /// discarded meanwhile, and must then not answer.
+    private func answerNow(_ queries: [OutgoingQuery]) {
+        runner.command { [session] runner in
+            guard let runner, session?.hasEnded == false else {
+                return InFlight.queries(queries).fail(.unanswered, queries: .unanswered)
+            }
+            runner.answer(queries)
+        }
     }
 
     package func serve(_ call: MemberCall) {
         if isIdle, !isFenced { runner.serve(call) } else { holdCaller(.call(call)) }
     }
 
-    /// Holds a step that no ring limits. Now and then it drops those whose callers have given up.
+    /// Holds a step that no ring limits.
     private func holdCaller(_ step: Step) {
         hold(step)
+        dropAnsweredCallers()
+    }
+
+    /// Now and then drops the steps whose callers have an answer, or have given up.
+    private func dropAnsweredCallers() {
         guard steps.count >= 1024, steps.count.nonzeroBitCount == 1 else { return }
         steps.removeAll { step in
             switch step {
@@ -386,6 +434,7 @@ package final class DurableReplica: Replica {
         stage = .loading
         steps = []
         committed = 0
+        keysMarkedUpTo = 0
         catchUpEnd = nil
         onCaughtUp = nil
     }

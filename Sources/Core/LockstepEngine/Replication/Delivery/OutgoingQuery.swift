@@ -26,7 +26,7 @@ package struct OutgoingQuery: Sendable {
 }
 
 /// Queries that take no position in the order, held until this replica has executed the updates that they must see.
-struct UnorderedQueries {
+package struct UnorderedQueries {
     private var queries: [(position: UInt64, query: OutgoingQuery)] = []
 
     var isEmpty: Bool { queries.isEmpty }
@@ -47,6 +47,12 @@ struct UnorderedQueries {
         let ready = queries.filter { $0.position <= delivered }.map(\.query)
         queries.removeAll { $0.position <= delivered }
         return ready
+    }
+
+    /// Takes the leased queries, whatever their positions are.
+    mutating func takeLeased() -> [OutgoingQuery] {
+        defer { queries.removeAll { $0.query.way == .leased } }
+        return queries.compactMap { $0.query.way == .leased ? $0.query : nil }
     }
 
     mutating func takeAll() -> [OutgoingQuery] { take(below: .max) }

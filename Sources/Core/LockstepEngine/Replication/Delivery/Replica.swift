@@ -19,6 +19,9 @@ package protocol Replica: EffectRunner {
     /// Answers queries from the updates delivered so far.
     func answer(_ queries: [OutgoingQuery])
 
+    /// Takes those leased queries that need not wait for the delivery of the received messages. This member holds its lease.
+    func takeLeased(from queries: inout UnorderedQueries, place: Int)
+
     /// Runs a call to this member alone, between two updates, perhaps later.
     func serve(_ call: MemberCall)
 
@@ -136,6 +139,13 @@ package protocol ReplicaState: AnyObject {
 package protocol MessageRunner: ReplicaState, EffectRunner {
     func answer(_ queries: [OutgoingQuery])
 
+    /// Answers those queries whose keys no pending update may change, and leaves the other queries unanswered.
+    ///
+    /// - Parameters:
+    ///   - records: The records that have become pending since the last call of this method.
+    ///   - applied: The index of the last entry that has run.
+    func answer(_ queries: [OutgoingQuery], passing records: [LogRecord], after applied: UInt64)
+
     /// Runs a call to this member alone.
     func serve(_ call: MemberCall)
 
@@ -222,6 +232,8 @@ extension Replica {
     }
 
     package func answer(_ queries: [OutgoingQuery]) {}
+
+    package func takeLeased(from queries: inout UnorderedQueries, place: Int) {}
 
     package func serve(_ call: MemberCall) {
         call.refuse("The group has no methods. Call a group that hosts an actor.")

@@ -29,6 +29,8 @@ package final class SendQueue: Sendable {
     let isForwarding = Atomic<Bool>(false)
     /// Stamps the updates of a durable group; nil for a group in memory.
     let clock: HybridClock?
+    /// False if leased queries run as ordered reads.
+    private let trustsLease: Bool
     package let group: GroupID
     let shard: Int
     package let poller: Poller
@@ -187,8 +189,9 @@ package final class SendQueue: Sendable {
     package init(
         group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
         catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil,
-        parts: PartBudget? = nil, bulk: BulkStore? = nil
+        parts: PartBudget? = nil, bulk: BulkStore? = nil, trustsLease: Bool = true
     ) {
+        self.trustsLease = trustsLease
         self.parts = parts
         self.bulk = bulk
         changes = ChangeFeed(kept: changesKept)
@@ -346,6 +349,8 @@ package final class SendQueue: Sendable {
 
     /// Submits a query with its consistency, for a task that awaits the answer at once.
     func ask(_ query: OutgoingQuery) {
+        var query = query
+        if !trustsLease, query.way == .leased { query.way = .ordered }
         if isForwarding.load(ordering: .relaxed), divert(query) { return }
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }

@@ -347,10 +347,12 @@ extension ShardEngine.Active {
 
     /// Answers the queries whose read index has been reached; false if there were none.
     private mutating func answer(_ queue: SendQueue, _ replica: any Replica) -> Bool {
-        let ready = own.unordered.take(below: core.delivered)
-        guard !ready.isEmpty else { return false }
         // Checked after the wait, because the lease may have expired meanwhile.
         let holdsLease = mayChange && queue.poller.lease.holds
+        if holdsLease, !isSuspended { replica.takeLeased(from: &own.unordered, place: part.layout.me) }
+        if own.unordered.isEmpty { return true }
+        let ready = own.unordered.take(below: core.delivered)
+        guard !ready.isEmpty else { return false }
         replica.answer(ready.filter { holdsLease || $0.way != .leased })
         for var query in ready where !holdsLease && query.way == .leased {
             query.way = .ordered

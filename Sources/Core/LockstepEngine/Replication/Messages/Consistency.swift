@@ -13,6 +13,8 @@ public enum Consistency: Sendable, Hashable {
     /// It relies on clocks: that they do not stop, and that none goes a tenth faster than another. Virtual machines
     /// that are suspended may break that, and then a query may miss updates. While there is no such promise, as for a
     /// moment after each change of views, a query runs as ``linearizable``.
+    ///
+    /// This is the default of sharded actors. In a durable shard, a query by key waits only for the updates of its own keys.
     case leased
     /// The query sees the updates that this replica has executed so far, even if it was cut off long ago.
     case local

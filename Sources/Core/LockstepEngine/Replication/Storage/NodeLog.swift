@@ -209,8 +209,15 @@ package final class NodeLog: Sendable {
 
     /// Lets the work that `body` queues share its writes. No write begins meanwhile, so `body` must not block.
     func gather(_ body: () -> Void) {
-        state.withLock { $0.gatherers += 1 }
+        holdWrites()
         body()
+        releaseWrites()
+    }
+
+    /// Lets no write begin until ``releaseWrites()``.
+    package func holdWrites() { state.withLock { $0.gatherers += 1 } }
+
+    package func releaseWrites() {
         let mustWake = state.withLock { state in
             state.gatherers -= 1
             guard !state.queue.isEmpty else { return false }

@@ -35,6 +35,7 @@ private final class Recorder: MessageRunner {
     func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
 
     func checkReplay() {}
+    func answer(_ queries: [OutgoingQuery], passing records: [LogRecord], after applied: UInt64) {}
     func endReplay(executed: [UInt64]) {}
 
     func enter(_ history: HistoryID) {}
