@@ -207,6 +207,16 @@ struct KeyedActorHazardTests {
         }
     }
 
+    @Test("A postponed call fails if its receiver is deleted")
+    func deletedReceiver() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let payers = try await postponeCall(on: cluster, receiver: durable)
+            try await cluster["a"].delete("payees/0")
+            try await cluster.advanceClock(by: .seconds(60))
+            try await waitUntil { try await payers[2].reasons().count == 1 }
+        }
+    }
+
     @Test("A client cannot bring an outcome to an actor's handler, alone or inside a query")
     func outcomeFromClient() async throws {
         try await withTestCluster(of: 1) { cluster in

@@ -1,6 +1,7 @@
-import LockstepShards
 import LockstepTesting
 import Testing
+
+@testable import LockstepShards
 
 @Replicated(key: Int.self)
 distributed actor Escrow {
@@ -28,6 +29,19 @@ distributed actor Escrow {
 
 @Suite("The order of an actor's timers", .timeLimit(.minutes(2)))
 struct TimerOrderTests {
+    @Test("A timer that has begun to fire in another shard waits until it is due in this shard")
+    func movedFiring() throws {
+        var timers = KeyTimers()
+        let call = try ShardMethod.wake.call(0)
+        let pairs = [1, 2].map {
+            (KeyItem(owner: 7, number: $0), KeyTimer(due: Int64($0), order: 0, serial: $0, call: call, otherKeys: []))
+        }
+        for (item, timer) in pairs { timers.set(timer, as: item, isBorrowed: false) }
+        #expect(pairs.map { timers.mustWait($0, $1, isBorrowed: false) } == [true, true])
+        for (item, timer) in pairs { timers.noteDue(KeyTimers.Alarm(item, timer)) }
+        #expect(pairs.map { timers.mustWait($0, $1, isBorrowed: false) } == [false, true])
+    }
+
     @Test(
         "A later timer does not pass a timer that names another key, also in a resize", arguments: [(20, 3), (3, 90)])
     func overdueTimers(actors: Int, timers: Int) async throws {

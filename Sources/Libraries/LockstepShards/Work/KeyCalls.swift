@@ -62,6 +62,8 @@ struct KeyCalls {
     var pending = ReplicatedSortedMap<UInt64, Pending>()
     /// The number of each call or effect that is in the outbox, by its identifier there.
     var sent = ReplicatedMap<EffectID, UInt64>()
+    /// The calls that have failed as lost, by their identifiers in the outbox. Their true outcomes may still come.
+    var abandoned = ReplicatedSet<EffectID>()
     var lastNumber: UInt64 = 0
     /// True while the group has a timer for ``ShardMethod/sweep``.
     var isSweepPlanned = false
@@ -73,6 +75,7 @@ struct KeyCalls {
         try visitor.visit(collection: &last, named: KeyTableName.lastCalls.rawValue)
         try visitor.visit(collection: &pending, named: "lockstep.pendingCalls")
         try visitor.visit(collection: &sent, named: "lockstep.sentCalls")
+        try visitor.visit(collection: &abandoned, named: "lockstep.abandonedCalls")
         try visitor.visit(&lastNumber, named: "lockstep.lastCallNumber")
         try visitor.visit(&isSweepPlanned, named: "lockstep.isSweepPlanned")
     }

@@ -38,7 +38,7 @@ struct KeyTimers {
 
     /// A timer's place among the timers of its key.
     @Wire
-    struct Turn: Codable, Sendable, Hashable, Comparable {
+    struct QueuePlace: Codable, Sendable, Hashable, Comparable {
         let item: KeyItem
         let due: Int64
         let order: UInt64
@@ -71,7 +71,7 @@ struct KeyTimers {
     /// The serial of each timer that has not begun to fire in this shard.
     private(set) var alarms = ReplicatedSortedMap<Alarm, UInt64>()
     /// The serial of each timer that has been due, and has not run. Only the first such timer of a key may run.
-    private var overdue = ReplicatedSortedMap<Turn, UInt64>()
+    private var overdue = ReplicatedSortedMap<QueuePlace, UInt64>()
     var wakeUp: WakeUp?
 
     /// Sets a timer, or removes it. The alarms of a borrowed key change only when its loan returns.
@@ -84,39 +84,42 @@ struct KeyTimers {
 
     private mutating func arm(_ item: KeyItem, _ timer: KeyTimer) {
         alarms[Alarm(item, timer)] = timer.serial
-        let turn = Turn(item, timer)
+        let place = QueuePlace(item, timer)
         // In a move, a timer can arrive after a later timer of its key has begun to fire.
-        if timer.refusals != nil || firstOverdue(from: turn) != nil { overdue[turn] = timer.serial }
+        if timer.refusals != nil || firstOverdue(from: place) != nil { overdue[place] = timer.serial }
     }
 
     /// Forgets a timer that has left the table, and lets the timer fire again that has waited for it.
     private mutating func disarm(_ item: KeyItem, _ timer: KeyTimer) {
         alarms.removeValue(forKey: Alarm(item, timer))
-        let turn = Turn(item, timer)
-        overdue.removeValue(forKey: turn)
-        guard let next = firstOverdue(from: Turn(firstOf: item.owner)), turn < next, let waiting = table[next.item]
+        let place = QueuePlace(item, timer)
+        overdue.removeValue(forKey: place)
+        guard let next = firstOverdue(from: QueuePlace(firstOf: item.owner)), place < next,
+            let waiting = table[next.item]
         else { return }
         alarms[Alarm(next.item, waiting)] = waiting.serial
     }
 
     /// Returns the first overdue timer of a place's key that is not before that place.
-    private func firstOverdue(from start: Turn) -> Turn? {
+    private func firstOverdue(from start: QueuePlace) -> QueuePlace? {
         guard !overdue.isEmpty, let first = overdue[start...].first?.key else { return nil }
         return first.item.owner == start.item.owner ? first : nil
     }
 
     /// Notes that a timer has begun to fire.
-    mutating func ring(_ alarm: Alarm) {
+    mutating func noteDue(_ alarm: Alarm) {
         alarms.removeValue(forKey: alarm)
-        if let timer = table[alarm.item] { overdue[Turn(alarm.item, timer)] = timer.serial }
+        if let timer = table[alarm.item] { overdue[QueuePlace(alarm.item, timer)] = timer.serial }
     }
 
-    /// Returns true if an earlier timer of the same key has not run. A borrowed key has no index in this shard.
+    /// Returns true if an earlier timer of the same key may not have run. A borrowed key has no index in this shard.
     func mustWait(_ item: KeyItem, _ timer: KeyTimer, isBorrowed: Bool) -> Bool {
-        let turn = Turn(item, timer)
-        if isBorrowed { return table.items(of: item.owner...item.owner).contains { Turn($0.key, $0.value) < turn } }
-        guard let first = firstOverdue(from: Turn(firstOf: item.owner)) else { return false }
-        return first < turn
+        let place = QueuePlace(item, timer)
+        if isBorrowed {
+            return table.items(of: item.owner...item.owner).contains { QueuePlace($0.key, $0.value) < place }
+        }
+        // A timer that has moved while it fired is not overdue here yet, and still has an alarm.
+        return firstOverdue(from: QueuePlace(firstOf: item.owner)) != place
     }
 
     /// Lets the timers take part in a move or a loan. A timer that has moved may fire a second time, which then finds it gone.

@@ -5,6 +5,8 @@ extension ShardUpdate {
     fileprivate static let inquiryInterval = Duration.seconds(30)
     /// The most inquiries that one update begins.
     private static let inquiriesPerSweep = 1024
+    /// The most abandoned calls that a shard remembers: as many as its outbox can have.
+    private static let abandonedMax = 1 << 18
 
     /// The ticket for the postponed calls of other groups. It changes whenever calls may have been lost: with a new history of this
     /// shard, and with the repair that a new history of another shard needs. It is never 0.
@@ -22,12 +24,14 @@ extension ShardUpdate {
     func beginInquiries() throws {
         shard.work.calls.isSweepPlanned = false
         var begun = 0
+        var hasLaterCalls = false
         for (number, call) in shard.work.calls.pending {
             guard let postponement = call.postponement, let target = call.target else { continue }
-            guard postponement.inquiryDue <= system.context.now.nanoseconds, begun < Self.inquiriesPerSweep else {
-                try shard.planSweep(in: system)
+            guard postponement.inquiryDue <= system.context.now.nanoseconds else {
+                hasLaterCalls = true
                 continue
             }
+            guard begun < Self.inquiriesPerSweep else { return try shard.planSweep(after: .zero, in: system) }
             let question = try ShardMethod.inquire.call(postponement.ticket)
             let id = try system.add(callOfKeys: OutgoingCall(group: target, type: nil, call: question))
             let inquiry = nextCallNumber()
@@ -37,14 +41,21 @@ extension ShardUpdate {
             shard.work.calls.pending[number]?.postponement = nil
             begun += 1
         }
+        if hasLaterCalls { try shard.planSweep(in: system) }
     }
 
-    /// Lets a call wait on if its receiver has confirmed the ticket, and fails the call otherwise.
+    /// Fails a call if its receiver has another ticket, or is gone. Any other answer, such as that of a skipped update, leads to a later inquiry.
     func endInquiry(about subject: KeyCalls.Postponement, with answer: EncodedOutcome) throws {
-        if case .result = answer { return shard.notePostponed(subject.sent, ticket: subject.ticket, in: system) }
+        guard case .failure(let error) = answer.answer,
+            [.outcomeUnknown, .groupDeleted, .schemaMismatch].contains(error.code)
+        else { return shard.notePostponed(subject.sent, ticket: subject.ticket, in: system) }
         guard let number = shard.work.calls.sent[subject.sent], let call = shard.work.calls.pending[number] else {
             return
         }
+        if shard.work.calls.abandoned.count >= Self.abandonedMax, let first = shard.work.calls.abandoned.first {
+            shard.work.calls.abandoned.remove(first)
+        }
+        shard.work.calls.abandoned.insert(subject.sent)
         let outcome = EncodedOutcome(.failure(Self.lostCall))
         try begin(Settlement(sent: subject.sent, number: number, sender: call.sender, outcome: outcome))
     }
@@ -68,9 +79,9 @@ extension Shard {
         }
     }
 
-    fileprivate func planSweep(in system: LockstepSystem) throws {
+    fileprivate func planSweep(after delay: Duration = ShardUpdate.inquiryInterval, in system: LockstepSystem) throws {
         guard !work.calls.isSweepPlanned else { return }
-        _ = try system.setTimer(ShardMethod.sweep.call(0), due: system.context.now + ShardUpdate.inquiryInterval)
+        _ = try system.setTimer(ShardMethod.sweep.call(0), due: system.context.now + delay)
         work.calls.isSweepPlanned = true
     }
 }

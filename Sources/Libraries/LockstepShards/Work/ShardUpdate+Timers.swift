@@ -31,7 +31,7 @@ extension ShardUpdate {
         for _ in 0..<Self.firingsPerWakeUp {
             guard let (alarm, serial) = shard.work.timers.alarms.first, alarm.due <= now.nanoseconds else { return }
             _ = try system.setTimer(ShardMethod.fire.call(Firing(item: alarm.item, serial: serial)), due: now)
-            shard.work.timers.ring(alarm)
+            shard.work.timers.noteDue(alarm)
         }
     }
 
@@ -39,7 +39,7 @@ extension ShardUpdate {
     func begin(_ firing: Firing) throws {
         let owner = firing.item.owner
         guard shard.state.halt == nil, shard.owns(Slot.of(digest: owner)), let timer = timer(of: firing) else { return }
-        // The commit decides this. Asking here too saves the loans.
+        // A timer that must wait would borrow its keys in vain.
         if shard.work.timers.mustWait(firing.item, timer, isBorrowed: false) { return }
         let keys = ([owner] + timer.otherKeys).sorted()
         try carry(CrossShardTransaction(call: ShardMethod.fire.call(firing), caller: .timer, keys: keys))

@@ -32,7 +32,8 @@ struct WorkOwners {
 extension ShardUpdate {
     /// Lets the work of a keyed method take effect.
     func commit(_ staged: StagedWork) throws {
-        for (item, timer) in staged.timers { set(timer, as: item) }
+        // The order decides which timers count as overdue, so it must be the same on every replica.
+        for (item, timer) in staged.timers.sorted(by: { $0.key < $1.key }) { set(timer, as: item) }
         for step in staged.steps {
             switch step {
             case .call(let call): try leave(call)

@@ -68,7 +68,8 @@ package struct EffectWorker: Sendable {
                 // The target has refused the batch, perhaps for one of its calls.
                 calls = [calls[0]]
             } catch let error as ForwardedFailure where error.isDeleted || !calls[0].isOfRuntime {
-                let outcomes = calls.map { PlacedOutcome(place: $0.place, outcome: .init(reason: error.description)) }
+                let outcome = EncodedOutcome(reason: error.cause.message, code: error.cause.code)
+                let outcomes = calls.map { PlacedOutcome(place: $0.place, outcome: outcome) }
                 return DoneEffect(place: last, target: target, outcomes: outcomes)
             } catch {
                 try Task.checkCancellation()

@@ -9,8 +9,8 @@ package protocol EffectOwner: AnyObject {
     /// The number of calls that wait outside the outbox, and count against its limit.
     var heldCalls: Int { get }
 
-    /// True if the actor has no code that can run without a key.
-    var needsKeys: Bool { get }
+    /// Returns true if an outcome for which no key waits must not reach the actor.
+    func dropsOutcome(of id: EffectID) -> Bool
 
     /// Cancels the timer of a key; returns false if it is not pending.
     func cancel(_ timer: EffectID) -> Bool

@@ -104,8 +104,7 @@ extension ActorReplica {
                 metadata: ["effect": "\(failure)"])
         }
         guard !settleWithKeys(outcome, of: id, on: actor), system.skipError == nil else { return }
-        // The call is of a former history of the group, so no key waits for its outcome.
-        if system.effectOwner?.needsKeys == true { return }
+        if system.effectOwner?.dropsOutcome(of: id) == true { return }
         actor.handle(outcome, of: id)
         system.logLeaveFailure()
     }

@@ -30,7 +30,7 @@ enum CallRelay {
         } catch let error as LockstepError
             where [.schemaMismatch, .messageTooLarge, .decodingFailed, .groupDeleted].contains(error.code)
         {
-            throw ForwardedFailure(description: "\(error)", isDeleted: error.code == .groupDeleted)
+            throw ForwardedFailure(cause: error)
         }
     }
 
@@ -160,6 +160,8 @@ extension CallChannel {
 
 /// The reason why a group will never take a message with the calls of another group.
 struct ForwardedFailure: Error, CustomStringConvertible {
-    let description: String
-    let isDeleted: Bool
+    let cause: LockstepError
+
+    var description: String { cause.description }
+    var isDeleted: Bool { cause.code == .groupDeleted }
 }

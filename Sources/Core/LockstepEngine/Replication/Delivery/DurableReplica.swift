@@ -272,7 +272,8 @@ package final class DurableReplica: Replica {
     /// group may need this member in place of a stuck holder.
     private func awaitsOwnMark(upTo index: UInt64, in core: borrowing OrderedMulticast) -> Bool {
         guard awaitsMarks, let holders else { return false }
-        return core.marked(by: 0).lowerBound < min(index, core.persisted(by: holders).lowerBound)
+        let ownMark = core.marked(by: 0).lowerBound
+        return ownMark < min(index, core.persisted(by: holders).lowerBound)
     }
 
     // MARK: - Work that follows the held entries
