@@ -165,7 +165,8 @@ class _Group(Generic[C]):
         if not isinstance(handle, Handle):
             raise TypeError(f"Open the group with `client.group({type(self).__name__})`.")
         self._handle, self._client = handle, client
-        self._timeout, self._consistency = -1.0, 0
+        self._timeout = -1.0
+        self._consistency = typing.get_args(Consistency).index("leased" if self._actor.is_sharded else "linearizable")
 
     @classmethod
     def _open(cls: type[G], client: Handle, owner: object, name: str | None) -> Steps[G]:
@@ -186,7 +187,7 @@ class _Group(Generic[C]):
         return other
 
     def reading(self, consistency: Consistency) -> Self:
-        """Returns a handle whose queries have another consistency than "linearizable"."""
+        """Returns a handle whose queries have another consistency than "linearizable", or than "leased" for a sharded actor."""
         if consistency not in (known := typing.get_args(Consistency)):
             raise ValueError(f"The consistency is {consistency!r}; it must be one of {known}.")
         other = copy.copy(self)
