@@ -85,7 +85,8 @@ struct LocalReadTests {
                 try await expectWaiting { try await meters.within(patience)[1].value() }
                 let waiting = Task { try await meters[1].value() }
                 for handle in [meters, try all["b"], ofClient] {
-                    #expect(try await answer { try await handle.within(patience)[2].value() } == 2)
+                    let value = try await answer { try await handle.within(patience)[2].value() }
+                    #expect(value == 2)
                 }
                 try await expectWaiting { try await meters.within(patience)[2].version() }
                 try await expectWaiting { try await meters.reading(.linearizable).within(patience)[2].value() }

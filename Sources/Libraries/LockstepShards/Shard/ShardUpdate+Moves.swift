@@ -134,7 +134,10 @@ extension ShardUpdate {
     }
 
     private func canMove(_ slots: Range<Int>) -> Bool {
-        if let period = shard.tuning.obstaclesOneIn, system.context.version.isMultiple(of: period) { return false }
+        // Without the hash, a resize that takes a multiple of the period would meet an obstacle in every attempt.
+        if let period = shard.tuning.obstaclesOneIn, StableHash.mix(system.context.version, 0).isMultiple(of: period) {
+            return false
+        }
         return visit(KeyedMapVisit(.check, slots: [slots])).obstacle == nil
     }
 
