@@ -30,7 +30,7 @@ distributed actor Payer: ResultAware {
 
     @Query distributed func reasons() -> [String] { failures }
 
-    func effectFailed(_ failure: EffectFailure) { failures.append(failure.reason) }
+    func effectFailed(_ failure: EffectFailure) { failures.append(String(failure.reason.prefix { $0 != ":" })) }
 
     func effectSucceeded(_ result: EffectResult) {
         outcomes += 1
@@ -69,6 +69,48 @@ distributed actor LateReceiver {
     distributed func answer(_ group: GroupID) throws {
         let id = EffectID(group: group, place: EffectID.Place(version: 7, index: 0))
         try actorSystem.complete(ReturnAddress(id: id, wantsResult: true), with: .result([]))
+    }
+}
+
+/// An actor whose updates take steps of its shard's protocol that a test cannot cause at the right moment.
+@Replicated
+distributed actor Forwarder: ResultAware {
+    @PerShard private var results = 0
+
+    @Keyed(by: "key") distributed func send(_ key: Int) { call(Payer.self, "payees", key: key).receive() }
+
+    /// Ends an inquiry about the first pending call, without running the handler of that call.
+    distributed func failInquiry(code: String) throws {
+        guard let subject = lockstepShard.work.calls.pending.first?.value.postponement else { return }
+        try update(of: lockstepShard).endInquiry(about: subject, with: .failed(code: code, message: ""))
+    }
+
+    /// Replaces an overdue timer by an earlier timer in a new shard, and returns whether that timer counts as overdue.
+    distributed func replaceTimer(capacity: Int) throws -> Bool {
+        let shard = Shard()
+        let items = [1, 2].map { KeyItem(owner: 7, number: $0) }
+        let timers = try [1, 2].map {
+            KeyTimer(due: .max, order: $0, serial: $0, call: try ShardMethod.wake.call(0), otherKeys: [])
+        }
+        shard.state.halt = "it must set no timer of the group"
+        shard.work.timers.set(timers[1], as: items[1], isBorrowed: false)
+        shard.work.timers.noteDue(KeyTimers.Alarm(items[1], timers[1]))
+        var staged = StagedWork()
+        staged.timers.reserveCapacity(capacity)
+        staged.timers[items[0]] = timers[0]
+        staged.timers[items[1]] = .some(nil)
+        try update(of: shard).commit(staged)
+        return !shard.work.timers.mustWait(items[0], timers[0], isBorrowed: false)
+    }
+
+    @Query distributed func resultCount() -> Int { results }
+
+    func effectSucceeded(_ result: EffectResult) { results += 1 }
+
+    private func update(of shard: Shard) -> ShardUpdate {
+        ShardUpdate(
+            shard: shard, family: "forwarders", index: 0, system: actorSystem, runCall: { _ in .result([]) },
+            runHandler: { _ in }, instance: self, visitMaps: { _ in })
     }
 }
 
@@ -186,7 +228,7 @@ struct KeyedActorHazardTests {
             let payees = try await host("payees", on: cluster)
             try await payers[2].send(to: Array(repeating: 2, count: laterCalls))
             try await cluster.advanceClock(by: .seconds(60))
-            #expect(try await payers[2].reasons().map { $0.hasPrefix("outcomeUnknown") } == [true])
+            #expect(try await payers[2].reasons() == ["outcomeUnknown"])
             #expect(try await payees[2].counts()[0] == laterCalls)
         }
     }
@@ -207,13 +249,50 @@ struct KeyedActorHazardTests {
         }
     }
 
-    @Test("A postponed call fails if its receiver is deleted")
-    func deletedReceiver() async throws {
+    @Test(
+        "A call gets its result after a skipped inquiry, and no second outcome after it was given up",
+        arguments: [("methodThrew", 1), ("outcomeUnknown", 0)])
+    func failedInquiry(code: String, results: Int) async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            func hostForwarders() async throws -> Forwarder.Sharded {
+                try await cluster["a"].host("forwarders", shards: 1, options: durable) { Forwarder(actorSystem: $0) }
+            }
+            _ = try await postponeCall(on: cluster, receiver: durable)
+            let former = try await hostForwarders()
+            try await former.send(2)
+            try await waitUntil { try await former.shards.shard(0).group.status().timers == 1 }
+            try await former.shards.shard(0).failInquiry(code: code)
+            try await cluster.restart()
+            let forwarders = try await hostForwarders()
+            _ = try await host("payers", on: cluster, isDurable: true)
+            let payees = try await host("payees", on: cluster, isDurable: true)
+            try await waitUntil { try await payees[2].counts()[0] == 2 }
+            try await waitUntil { try await payees.shards.shard(0).group.status().outbox == 0 }
+            #expect(try await forwarders.all.resultCount() == [results])
+        }
+    }
+
+    @Test("All postponed calls fail within a minute if their receiver is deleted")
+    func manyLostCalls() async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in
             let payers = try await postponeCall(on: cluster, receiver: durable)
+            try await payers[2].send(to: Array(3..<1100))
+            try await waitUntil { try await payers.shards.shard(0).group.status().outbox == 0 }
             try await cluster["a"].delete("payees/0")
             try await cluster.advanceClock(by: .seconds(60))
-            try await waitUntil { try await payers[2].reasons().count == 1 }
+            try await waitUntil { try await payers.shards.shard(0).group.status().outbox == 0 }
+            #expect(try await payers[2].reasons().count == 1098)
+        }
+    }
+
+    @Test("The timers of one update take effect alike, whatever order their dictionary has")
+    func orderOfStagedTimers() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let shard = try await cluster["a"].host("forwarders", shards: 1) { Forwarder(actorSystem: $0) }.shards
+                .shard(0)
+            var results: Set<Bool> = []
+            for power in 1...14 { results.insert(try await shard.replaceTimer(capacity: 1 << power)) }
+            #expect(results.count == 1)
         }
     }
 
