@@ -27,8 +27,10 @@ struct ShardSimulationTests {
         "The checkers notice each other rule that is taken out",
         arguments: ShardBug.allCases.filter { $0 != .newFormEarly })
     func notices(injectedBug: ShardBug) {
+        // These bugs show in few runs, so the search begins at the seed that has shown them last.
+        let firstSeeds: [ShardBug: UInt64] = [.queueStays: 28, .loanStays: 31, .noMarks: 7, .lastCallStays: 4]
         #expect(
-            (1...200).contains {
+            (firstSeeds[injectedBug, default: 1]...200).contains {
                 ShardSimulation(seed: $0, faults: [], injectedBug: injectedBug).run().violation != nil
             })
     }

@@ -137,16 +137,17 @@ package struct ClientRequestHandler: Sendable {
     private func checkRestored(for request: ClientRequest) async throws {
         if case .schema = request { return }
         let channel = try registry.channel(to: request.group)
-        // A replica with an open ring has its state, so a usual request need not ask the poller.
-        guard channel.options.durability != .inMemory, channel.options.sends, !request.isLocal,
-            channel.queue.state.withLock({ $0.ring == nil })
-        else { return }
+        guard channel.options.durability != .inMemory, channel.options.sends, !request.isLocal else { return }
+        // A member that has just hosted the group has not begun to load it, and a loaded member still has to catch up.
+        let isServedElsewhere = channel.queue.isServedElsewhere.load(ordering: .relaxed) && channel.queue.refusal == nil
+        // A usual request need not ask the poller.
+        guard isServedElsewhere || channel.queue.state.withLock({ $0.ring == nil }) else { return }
         let progress: String? = try await channel.onPoller { loop, shard in
             .some(loop.shards.value[shard]?.value.backlog == nil ? nil : loop.progress(of: channel.group))
         }
-        if let progress {
-            throw LockstepError(.notExecuted, "The member \"\(node)\" did not run the call. \(progress)")
-        }
+        guard isServedElsewhere || progress != nil else { return }
+        let reason = progress ?? "Its replica has not caught up with the other members yet."
+        throw LockstepError(.notExecuted, "The member \"\(node)\" did not run the call. \(reason)")
     }
 
     /// Refuses a new session while the replica loads, so that the client can report the reason at its deadline.

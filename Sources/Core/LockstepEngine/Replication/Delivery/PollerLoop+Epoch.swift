@@ -142,6 +142,8 @@ extension PollerLoop {
     private func chooseWay(of queue: SendQueue) {
         let way = catalogue.state.way(to: queue.group, in: view)
         queue.setForwarding(way != .ownReplica)
+        let senders = catalogue.state.senders(of: queue.group, in: view).map(\.incarnation)
+        queue.isServedElsewhere.store(!senders.isEmpty && !senders.contains(view.me.incarnation), ordering: .relaxed)
         guard case .leavingReplica(let move) = way,
             queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
         else { return }

@@ -27,6 +27,8 @@ package final class SendQueue: Sendable {
     package let throttle = Throttle()
     /// True while this node's calls should go to other members, because it has no replica with the state or is about to give it up.
     let isForwarding = Atomic<Bool>(false)
+    /// True while other members have the state, and this node has yet to get it or to catch up with them.
+    package let isServedElsewhere = Atomic<Bool>(false)
     /// Stamps the updates of a durable group; nil for a group in memory.
     let clock: HybridClock?
     /// False if leased queries run as ordered reads.

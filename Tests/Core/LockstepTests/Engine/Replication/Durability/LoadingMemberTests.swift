@@ -63,7 +63,9 @@ struct LoadingMemberTests {
         }
     }
 
-    @Test("A member counts as loading until it has run the updates that came during its load")
+    @Test(
+        "A member counts as loading, and sends clients elsewhere, until it has run the updates that came during its load"
+    )
     func catchesUpFirst() async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
@@ -83,9 +85,15 @@ struct LoadingMemberTests {
             let loading = try await late.host("steps", options: DurableCluster.options) {
                 Pedometer(actorSystem: $0) {
                     usleep(2000)
-                    steps.add(1, ordering: .relaxed)
+                    let queue = try? late.lifecycle.incarnation.registry.channel(to: "steps").queue
+                    if queue?.isServedElsewhere.load(ordering: .relaxed) == true { steps.add(1, ordering: .relaxed) }
                 }
             }
+            // The load may not have begun yet. A request that the member took now would wait for the whole load.
+            let answer = PendingReply()
+            let handler = ClientRequestHandler(node: "c", registry: late.lifecycle.incarnation.registry)
+            await handler.begin(.keep("steps", SessionKey(opened: 1, nonce: 1)), as: 1) { answer.succeed($0) }
+            #expect("\(try await answer.value(as: ClientMessage.self))".contains("did not run the call"))
             while try await loading.group.status().load == nil {}
             for _ in 0..<400 { try await handles[0].step() }
             Latch.named(cluster.name).open()
