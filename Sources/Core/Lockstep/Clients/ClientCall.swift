@@ -2,7 +2,7 @@ import Synchronization
 
 /// A client's request to a member, until it is answered.
 package final class ClientCall: @unchecked Sendable {
-    // Unchecked because, after submission, only the client's thread accesses the mutable properties.
+    // Unchecked because, after submission, only the thread that runs the client's loop accesses the mutable properties.
 
     enum Content {
         /// Waits until a member is connected.
@@ -86,7 +86,7 @@ struct ClientQuestion {
     let arguments: [UInt8]
 }
 
-/// A session of this client with a group. Only the client's thread accesses its mutable state, except where noted.
+/// A session of this client with a group. Only the client's loop accesses its mutable state, except where noted.
 package final class ClientSession: @unchecked Sendable {
     let group: GroupID
     let policy: MemberPolicy
@@ -111,6 +111,9 @@ package final class ClientSession: @unchecked Sendable {
     var isInDoubt = false
     /// The connection over which the session's last update was sent.
     weak var updateLink: ClientLink?
+    /// The connection that the policy has chosen last, and the time until which calls take it without a new choice.
+    weak var chosenLink: ClientLink?
+    var choiceExpiry: Int64 = 0
     /// The connection that carries the group's published changes.
     weak var watchLink: ClientLink?
     /// The send time of the client's last message that the group has received. Any task may read it.
@@ -158,28 +161,38 @@ package final class ClientOrders: Sendable {
         case close(PendingReply)
     }
 
-    private let queue: OrderQueue<Order>
+    private let loop: LoopLender<ClientLoop>
     private let lastMembers = Mutex<[ClusterView.Member]>([])
     /// The limit of the member that has reported last.
     let valueLimit = Mutex(ValueLimit.usual)
 
-    init(_ queue: OrderQueue<Order>) { self.queue = queue }
+    init(_ loop: LoopLender<ClientLoop>) { self.loop = loop }
 
     var members: [ClusterView.Member] { lastMembers.withLock { $0 } }
 
-    var isClosed: Bool { queue.isClosed }
+    var isClosed: Bool { loop.orders.isClosed }
 
     func note(_ members: [ClusterView.Member]) { lastMembers.withLock { $0 = members } }
 
     /// Gives an order to the thread, or answers it at once if the client is closed.
     package func give(_ order: Order) {
-        guard !queue.give(order) else { return }
+        guard !loop.orders.give(order) else { return }
         switch order {
         case .submit(let call): call.reply.fail(Self.closed)
         case .abandon: break
         case .close(let reply): reply.succeed(())
         }
     }
+
+    /// Sends a short call on this thread if the client is idle, and otherwise gives the call to the client's thread.
+    func send(_ call: ClientCall) {
+        let isShort = call.argumentBytes <= ControlLimit.payloadBytesMax
+        if isShort, loop.borrow({ $0.sendAlone(call) }) == true { return }
+        give(.submit(call))
+    }
+
+    /// Receives the answer to a call on this thread if it comes soon, so that the caller need not be suspended.
+    func receiveAnswer(to call: ClientCall) { loop.borrow { $0.receiveAnswer(to: call) } }
 
     static let closed = LockstepError(.clientClosed, "The client is closed. Connect a new client.")
 }

@@ -10,6 +10,7 @@ final class ClientChannel: ClientCalling {
     let group: GroupID
     let session: ClientSession
     let schema: ActorSchema
+    private let kinds: [UInt32: ActorSchema.Method.Kind]
     let actorSystem: LockstepSystem
     let referenceMethods = ReferenceMethods()
     /// The calls that were begun and not yet awaited.
@@ -25,6 +26,7 @@ final class ClientChannel: ClientCalling {
         actorSystem = client.actorSystem
         self.group = group
         self.schema = schema
+        kinds = schema.methodsByNumber.mapValues(\.kind)
         let bytes = WireWriter.bytes(ofPlain: schema)
         session = ClientSession(group, policy, schema: bytes, changes: ClientChanges(changes, decode: decode))
     }
@@ -58,8 +60,11 @@ final class ClientChannel: ClientCalling {
     }
 
     private func submit(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64? = nil) {
-        let deadline = deadline ?? core.configuration.callTimeout.deadline
-        core.orders.give(.submit(ClientCall(content, reply, in: session, deadline: deadline)))
+        core.orders.give(.submit(call(content, reply, deadline: deadline)))
+    }
+
+    private func call(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64?) -> ClientCall {
+        ClientCall(content, reply, in: session, deadline: deadline ?? core.configuration.callTimeout.deadline)
     }
 
     func abandon() { core.orders.give(.abandon(session)) }
@@ -69,18 +74,26 @@ final class ClientChannel: ClientCalling {
     func send(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> ClientUpdate {
+        let (call, update) = try submitUpdate(method, within: timeout, arguments)
+        core.orders.receiveAnswer(to: call)
+        return update
+    }
+
+    private func submitUpdate(
+        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) throws -> (call: ClientCall, update: ClientUpdate) {
         try Task.checkCancellation()
-        let reply = PendingReply()
         let arguments = try encode(arguments)
-        // Under the lock, so that the thread gets updates in the order of their numbers.
-        let sequence = nextSequence.withLock { next in
+        // Under the lock, so that the loop gets updates in the order of their numbers.
+        return nextSequence.withLock { next in
             defer { next += 1 }
-            submit(
-                .update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
-            return next
+            let call = call(
+                .update(sequence: next, method: method, arguments: arguments), PendingReply(),
+                deadline: Self.deadline(timeout))
+            core.orders.send(call)
+            let id = session.key.map { CallID(.client($0, sequence: next)) }
+            return (call, ClientUpdate(reply: call.reply, id: id, scope: referenceScope))
         }
-        return ClientUpdate(
-            reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) }, scope: referenceScope)
     }
 
     private static func deadline(_ timeout: Int64) -> Int64? {
@@ -103,7 +116,7 @@ final class ClientChannel: ClientCalling {
         // In a task of its own, so that cancelling this one does not end that call.
         // The caller of that update gets its error.
         if let first { await Task { _ = try? await first.value(as: ClientAnswer.self) }.value }
-        let update = try send(method, within: timeout, arguments)
+        let update = try submitUpdate(method, within: timeout, arguments).update
         begun.withLock { $0.append(update.reply) }
         return update
     }
@@ -137,7 +150,7 @@ final class ClientChannel: ClientCalling {
         within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> PendingReply {
         try Task.checkCancellation()
-        let kind = schema.method(numbered: method)?.kind
+        let kind = kinds[method]
         guard kind == .query || target != .any && kind == .direct else {
             throw LockstepError(
                 .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."
@@ -148,14 +161,18 @@ final class ClientChannel: ClientCalling {
             target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, point: point, method: method,
             arguments: try encode(arguments))
         let reply = PendingReply(onCancel: isQuery ? .ends : .leavesUnknown)
-        submit(.ask(question), reply, deadline: Self.deadline(timeout))
+        let call = call(.ask(question), reply, deadline: Self.deadline(timeout))
+        core.orders.send(call)
+        core.orders.receiveAnswer(to: call)
         return reply
     }
 
     private func encode(_ arguments: (inout CallArguments) throws -> Void) throws -> [UInt8] {
-        var call = CallArguments()
-        try call.addAll(arguments, within: core.orders.valueLimit.withLock { $0 })
-        return call.bytes
+        try withUnsafeTemporaryAllocation(byteCount: 256, alignment: 8) { scratch in
+            var call = CallArguments(lent: scratch)
+            try call.addAll(arguments, within: core.orders.valueLimit.withLock { $0 })
+            return call.bytes
+        }
     }
 
     // MARK: - Changes

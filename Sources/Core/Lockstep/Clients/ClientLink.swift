@@ -26,6 +26,8 @@ package final class ClientLink: SocketLink {
     private(set) var view: ClientView?
     /// The time that it took to reach the member, in nanoseconds.
     private(set) var distance: Int64?
+    /// The time that the last answer took, in nanoseconds.
+    private(set) var lastRoundTrip: Int64 = 0
     private var pingedAt: Int64 = 0
     /// The time of the first request or ping since the member was heard.
     private var askedAt: Int64 = 0
@@ -76,7 +78,11 @@ package final class ClientLink: SocketLink {
         noteAsked(at: usedAt)
     }
 
-    func end(_ number: UInt64) -> ClientCall? { calls.removeValue(forKey: number) }
+    func end(_ number: UInt64) -> ClientCall? {
+        guard let call = calls.removeValue(forKey: number) else { return nil }
+        lastRoundTrip = connection.heardAt - call.sentAt
+        return call
+    }
 
     /// Removes the unanswered calls, or some of them, and returns them in their order.
     func takeCalls(where isTaken: (ClientCall) -> Bool = { _ in true }) -> [ClientCall] {

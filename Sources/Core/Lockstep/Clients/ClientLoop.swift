@@ -15,9 +15,11 @@ package final class ClientLoop: SocketLoop {
     /// The time for which a call is sent again that members refuse as overloaded. The later updates of its session wait behind it,
     /// and they may be the ones that free memory.
     private static let overloadTimeout: Int64 = 1_000_000_000
+    /// The longest time for which a caller reads the socket itself. Sleeping and being woken would add little to a longer wait.
+    private static let pollTimeMax: Int64 = 300_000
 
     package let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
-    package let orders: ClientOrders
+    package private(set) lazy var orders = ClientOrders(LoopLender(self))
     private let configuration: ClientConfiguration
     private let key: SecretKey
     /// Connects to a member of another host; returns nil if this program cannot.
@@ -47,10 +49,11 @@ package final class ClientLoop: SocketLoop {
         self.key = key
         self.connect = connect
         sockets = try SocketSet(of: configuration.name, in: configuration.cluster, logger: logger)
-        orders = ClientOrders(sockets.orders)
         self.logger = logger
         silence = configuration.failureTimeout.nanoseconds
         map = ClientMap(cluster: configuration.cluster, seeds: configuration.seeds)
+        // Other threads read the property too.
+        _ = orders
     }
 
     package func finishTurn() {
@@ -102,10 +105,38 @@ package final class ClientLoop: SocketLoop {
     }
 
     private func add(_ call: ClientCall) {
-        callsEver += 1
-        call.number = callsEver
+        number(call)
         waiting.append(call)
     }
+
+    private func number(_ call: ClientCall) {
+        callsEver += 1
+        call.number = callsEver
+    }
+
+    // MARK: - On the thread of a caller
+
+    /// Sends a call. Returns false, and does nothing, unless it is the only call: the loop's own thread handles many calls better.
+    func sendAlone(_ call: ClientCall) -> Bool {
+        guard closing == nil, waiting.isEmpty, links.allSatisfy({ $0.calls.isEmpty }) else { return false }
+        number(call)
+        var held: Set<ObjectIdentifier> = []
+        if !trySending(call, &held) { waiting.append(call) }
+        if !waiting.isEmpty { sockets.orders.wake.wake() }
+        return true
+    }
+
+    /// Waits a moment for the answer to a call, if that is its member's only call and the member has answered the last call soon.
+    func receiveAnswer(to call: ClientCall) {
+        guard closing == nil, let link = links.first(where: { $0.calls[call.number] != nil }), link.calls.count == 1,
+            link.lastRoundTrip < Self.pollTimeMax
+        else { return }
+        receive(from: link, until: call.reply, within: Self.pollTimeMax)
+        let hasLeftWork = !waiting.isEmpty || isAdrift || links.contains { !$0.endedWatches.isEmpty }
+        if hasLeftWork { sockets.orders.wake.wake() }
+    }
+
+    // MARK: - Closing
 
     /// Ends the waiting calls, and every session in its group.
     private func close() {
@@ -263,6 +294,20 @@ package final class ClientLoop: SocketLoop {
             // Over another connection this update might run before the updates in flight.
             return link.member.map(call.avoided.contains) == false ? link : nil
         }
+        guard session.policy.keepsOrder, call.target == nil, call.avoided.isEmpty else {
+            return findLink(for: call, session)
+        }
+        if now() < session.choiceExpiry, let link = session.chosenLink, link.serves, link.connection.socket != nil {
+            return link
+        }
+        session.chosenLink = findLink(for: call, session)
+        // A better member may be in reach by then.
+        session.choiceExpiry = now() + ClientMap.pauseMin
+        return session.chosenLink
+    }
+
+    /// Returns the connection with the first member that the session's policy names; nil if the call has to wait.
+    private func findLink(for call: ClientCall, _ session: ClientSession) -> ClientLink? {
         if session.policy.comparesDistances { map.members.forEach { _ = reach($0) } }
         let able = map.members.filter { member in
             call.target.map { member.incarnation == $0 } ?? !call.avoided.contains(member.incarnation)
@@ -451,7 +496,10 @@ package final class ClientLoop: SocketLoop {
     private func followMajority() {
         guard map.follow(links.compactMap(\.view)) else { return }
         orders.note(map.all)
-        for session in sessions { session.isInDoubt = true }
+        for session in sessions {
+            session.isInDoubt = true
+            session.chosenLink = nil
+        }
         for link in links {
             guard let member = link.member, !map.contains(member) else { continue }
             guard link.calls.values.contains(where: \.isQuery) else {
@@ -570,6 +618,7 @@ package final class ClientLoop: SocketLoop {
         }
         if mayHaveRun { call.mayHaveRun = true }
         call.refusal = error
+        call.session?.chosenLink = nil
         if let member = link.member { call.avoided.insert(member) }
         waiting.append(call)
     }
@@ -614,23 +663,19 @@ package final class ClientLoop: SocketLoop {
 
     package var deadline: Int64? {
         let present = now()
-        var deadlines = links.map { $0.deadline(silence: silence) }
-        // One pass: cancelled callers answer their calls meanwhile, and a lazy filter that is counted first would differ.
+        var first = closing?.deadline ?? .max
         for link in links {
-            for call in link.calls.values where !call.reply.isAnswered { deadlines.append(call.deadline) }
+            first = min(first, link.deadline(silence: silence))
+            for call in link.calls.values where !call.reply.isAnswered { first = min(first, call.deadline) }
         }
-        for call in waiting {
-            deadlines.append(call.deadline)
-            // A member may be reachable by then.
-            deadlines.append(max(call.retryAt, present + ClientMap.pauseMin))
-        }
+        // A member may be reachable after the pause.
+        for call in waiting { first = min(first, call.deadline, max(call.retryAt, present + ClientMap.pauseMin)) }
         let interval = configuration.sessionTimeout.nanoseconds / 3
         for session in sessions where session.failure == nil && !session.isTelling {
-            deadlines.append(session.isInDoubt && closing == nil ? present : session.toldAt + interval)
+            first = min(first, session.isInDoubt && closing == nil ? present : session.toldAt + interval)
         }
-        if isAdrift { deadlines.append(present + Self.searchStep) }
-        if let closing { deadlines.append(closing.deadline) }
-        return deadlines.min()
+        if isAdrift { first = min(first, present + Self.searchStep) }
+        return first == .max ? nil : first
     }
 }
 

@@ -62,6 +62,7 @@ public typealias WireCodable = WireReadable & WireWritable
 
 extension WireWriter {
     /// Appends any value. An error that the value's own `encode(to:)` throws passes through.
+    @inlinable
     public mutating func write<T: Encodable>(_ value: T) throws {
         guard let type = T.self as? any WireWritable.Type else { return try writeTree(value) }
         try write(value, as: type)
@@ -90,12 +91,14 @@ extension WireWriter {
         markPresent(from: start)
     }
 
+    @inlinable
     mutating func write<T, W: WireWritable>(_ value: T, as type: W.Type) throws {
         // W is T: it was cast from it.
         try unsafeBitCast(value, to: W.self).write(to: &self)
     }
 
     /// Writes a value through its `encode(to:)`.
+    @usableFromInline
     mutating func writeTree<T: Encodable>(_ value: T) throws {
         guard calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
         if try writeData(value) { return }

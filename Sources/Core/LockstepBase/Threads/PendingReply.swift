@@ -41,13 +41,14 @@ package final class PendingReply: @unchecked Sendable {
         var first: UnsafeContinuation<Void, Never>?
         /// The waiting tasks after `first`; nil rather than empty, because most calls have none.
         var others: [UnsafeContinuation<Void, Never>]?
+        var observer: (@Sendable () -> Void)?
 
         mutating func add(_ waiter: UnsafeContinuation<Void, Never>) {
             if first == nil { first = waiter } else { others = (others ?? []) + [waiter] }
         }
 
         mutating func takeAll() -> Waiters? {
-            guard first != nil else { return nil }
+            guard first != nil || observer != nil else { return nil }
             defer { self = Waiters() }
             return self
         }
@@ -55,6 +56,7 @@ package final class PendingReply: @unchecked Sendable {
         func resume() {
             first?.resume()
             others?.forEach { $0.resume() }
+            observer?()
         }
     }
 
@@ -169,6 +171,18 @@ package final class PendingReply: @unchecked Sendable {
         }
         // Another thread may be in the few instructions that write the outcome.
         while !isAnswered { sched_yield() }
+    }
+
+    /// Runs `observer` on the thread that answers, or at once if there is an outcome. A reply has at most one observer.
+    package func whenAnswered(_ observer: @escaping @Sendable () -> Void) {
+        let mustWait = waiters.withLock { waiters in
+            guard leavePending(for: Phase.awaited) <= Phase.awaited else { return false }
+            waiters.observer = observer
+            return true
+        }
+        guard !mustWait else { return }
+        while !isAnswered { sched_yield() }
+        observer()
     }
 
     /// The outcome, which must be there.

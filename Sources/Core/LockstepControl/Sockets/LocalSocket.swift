@@ -37,15 +37,17 @@ package struct LocalSocket: ControlSocket {
     }
 
     private func receive(_ bytes: inout [UInt8], _ descriptors: inout [Descriptor]) -> Int {
-        withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
+        let size = recv(descriptor.number, nil, 0, Int32(MSG_PEEK | MSG_TRUNC | MSG_DONTWAIT))
+        guard size >= 0 else { return -Int(errno) }
+        return withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
             var count = UInt32(numbers.count)
             var length = 0
-            bytes = [UInt8](unsafeUninitializedCapacity: ControlLimit.messageBytesMax) { buffer, filled in
+            bytes = [UInt8](unsafeUninitializedCapacity: min(size, ControlLimit.messageBytesMax)) { buffer, filled in
                 length = lockstep_receive(
                     descriptor.number, buffer.baseAddress, buffer.count, numbers.baseAddress, &count)
                 filled = max(length, 0)
             }
-            descriptors += numbers.prefix(Int(count)).map { Descriptor(owning: $0) }
+            for number in numbers.prefix(Int(count)) { descriptors.append(Descriptor(owning: number)) }
             return length
         }
     }

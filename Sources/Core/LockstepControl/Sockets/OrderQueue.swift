@@ -11,6 +11,9 @@ package final class OrderQueue<Order: Sendable>: Sendable {
     /// True once the loop has ended.
     package var isClosed: Bool { orders.withLock { $0 == nil } }
 
+    /// True if the loop runs, and no order waits for it.
+    package var isEmpty: Bool { orders.withLock { $0?.isEmpty == true } }
+
     /// Adds an order and wakes the loop. Returns false if the loop has ended.
     @discardableResult
     package func give(_ order: Order) -> Bool {

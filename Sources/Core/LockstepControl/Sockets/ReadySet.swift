@@ -8,6 +8,7 @@ final class ReadySet {
     /// The descriptors and events now watched, by key.
     private var watched: [UInt64: Watched] = [:]
     private var keys = [UInt64](repeating: 0, count: 64)
+    private var yields = YieldPolicy()
 
     init() throws(RendezvousError) {
         descriptor = try Descriptor(lockstep_ready_make(), of: "epoll_create1")
@@ -39,6 +40,16 @@ final class ReadySet {
         // A failing wait must not become a busy loop.
         if count < 0 { usleep(10_000) }
         return keys.prefix(max(0, Int(count)))
+    }
+
+    /// Does the same as ``wait(until:)``, but stays awake for the first nanoseconds.
+    func wait(until deadline: Int64?, pollingFor time: Int64) -> ArraySlice<UInt64> {
+        var ready: ArraySlice<UInt64>?
+        yields.poll(for: time) {
+            if case let keys = wait(until: 0), !keys.isEmpty { ready = keys }
+            return ready != nil
+        }
+        return ready ?? wait(until: deadline)
     }
 
     /// A descriptor and the events that it is watched for.

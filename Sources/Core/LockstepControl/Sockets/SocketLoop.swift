@@ -76,6 +76,17 @@ extension SocketLoop {
         return sockets.isOpen
     }
 
+    /// Reads one connection for some nanoseconds at most, until a reply is answered. A thread that has borrowed the loop calls this.
+    package func receive(from link: Link, until reply: PendingReply, within time: Int64) {
+        // The answer must not wake the loop's own thread.
+        sockets.ignore(link)
+        sockets.yields.poll(for: time) {
+            _ = receiveNext(from: link)
+            return reply.isAnswered || link.connection.socket == nil || !sockets.orders.isEmpty
+        }
+        watch(link, isIntact: true)
+    }
+
     private func serve(_ link: Link) {
         for _ in 0..<Self.messagesPerTurn { guard receiveNext(from: link) else { break } }
         // Between hosts, a readable socket may also mean room to send.
@@ -177,6 +188,15 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
     fileprivate var rejections: RejectionLog
     /// No connection expires or retries before this time.
     fileprivate(set) var nextCheck = Int64.max
+    /// The loop's thread releases this lock while it waits: see ``LoopLender``.
+    let lock = LoopLock()
+    /// The nanoseconds for which the next wait polls before it sleeps.
+    package var pollTime: Int64 = 0
+    fileprivate var yields = YieldPolicy()
+    /// The end of the present wait.
+    private var sleepLimit = Int64.max
+    /// The last deadline for which a borrower has woken the loop. It stays set, so that the next borrowers need not do so again.
+    private var alarm = Int64.max
     private var ready: ReadySet?
     private var linksByNumber: [UInt64: Link] = [:]
     private var lastNumber: UInt64
@@ -232,6 +252,17 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
         return ready?.watch(.init(link.connection.polled), as: link.connection.number) == true
     }
 
+    /// Waits for no event of a connection until it is watched again.
+    fileprivate func ignore(_ link: Link) { _ = ready?.watch(nil, as: link.connection.number) }
+
+    /// Lets the present wait end by a deadline.
+    func wake(by deadline: Int64) {
+        guard deadline < sleepLimit else { return }
+        sleepLimit = deadline
+        alarm = deadline
+        orders.wake.wake()
+    }
+
     /// Sleeps until the deadline at most, and returns the numbers that are ready.
     func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
         guard let ready else { return [] }
@@ -242,6 +273,12 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
                 deadline = min(deadline ?? .max, lockstep_monotonic_ns() + ControlLimit.retryNanosecondsMax)
             }
         }
-        return ready.wait(until: deadline)
+        if alarm <= lockstep_monotonic_ns() { alarm = .max }
+        if alarm < .max { deadline = min(deadline ?? .max, alarm) }
+        sleepLimit = deadline ?? .max
+        let pollTime = exchange(&pollTime, with: 0)
+        lock.letGo()
+        defer { lock.takeBack() }
+        return ready.wait(until: deadline, pollingFor: pollTime)
     }
 }

@@ -1,5 +1,4 @@
 import CLockstep
-import Glibc
 
 /// Decides, on a poller's thread, whether it may spin when it has nothing to do.
 ///
@@ -58,14 +57,7 @@ struct Spinner: ~Copyable {
     }
 
     /// Lets others run on this core, if that may help.
-    mutating func giveWay() -> Bool {
-        let start = now()
-        guard yields.mayYield(at: start) else { return false }
-        sched_yield()
-        let end = now()
-        yields.note(wait: end - start, until: end)
-        return true
-    }
+    mutating func giveWay() -> Bool { yields.giveWay() }
 
     /// Gives the core back; it may be owned again after more work.
     mutating func release() {

@@ -13,6 +13,42 @@ package struct ClientRequestHandler: Sendable {
 
     typealias Reply = @Sendable (ClientMessage) -> Void
 
+    /// The result of an attempt to begin a request without a task.
+    enum Attempt {
+        case answered(ClientMessage)
+        /// The reply follows on another thread.
+        case begun
+        /// The request has not begun, because it may have to wait.
+        case needsTask
+    }
+
+    /// Begins a short update or query on this thread, unless it would have to wait.
+    ///
+    /// - Parameter isAlone: True if no other request is likely to follow. This thread then turns the poller's loop if it can.
+    func attempt(
+        _ request: ClientRequest, as number: UInt64, through channel: CallChannel, isAlone: Bool,
+        _ reply: @escaping Reply
+    ) throws -> Attempt {
+        guard !mayLackState(channel) else { return .needsTask }
+        switch request {
+        case .query(let call):
+            try ask(call, at: nil, number, reply)
+            return .begun
+        case .update(_, let id, let timeout, let method, let baggage, let arguments)
+        where !channel.queue.throttle.isClosed:
+            try checkCalls(arguments, of: method, channel)
+            let deadline = channel.deadline(forClientWith: timeout, bytes: arguments.count)
+            let sent = try channel.queue.trySend(
+                .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
+                for: isAlone ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline))
+            guard let sent else { return .needsTask }
+            if sent.isAnswered { return .answered(.outcome(number, of: sent)) }
+            sent.whenAnswered { reply(.outcome(number, of: sent)) }
+            return .begun
+        default: return .needsTask
+        }
+    }
+
     /// Begins a request. Returns when the request has its place in the order, and calls `reply` when it is done.
     func begin(_ request: ClientRequest, as number: UInt64, _ reply: @escaping Reply) async {
         do {
@@ -26,9 +62,7 @@ package struct ClientRequestHandler: Sendable {
                 try await order(.open(nonce: nonce, timeout: timeout, caller: caller), channel, number, reply)
             case .update(let group, let id, let timeout, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
-                try arguments.withUnsafeBytes {
-                    try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) }
-                }
+                try checkCalls(arguments, of: method, channel)
                 let deadline = channel.deadline(forClientWith: timeout, bytes: arguments.count)
                 try await channel.queue.throttle.pass(by: deadline, in: group)
                 try await order(
@@ -64,13 +98,7 @@ package struct ClientRequestHandler: Sendable {
     ) async throws {
         let deadline = channel.deadline(forClientWith: timeout, bytes: message.byteCount)
         let pending = try await channel.queue.send(message, for: .pipelining(deadline: deadline))
-        Task {
-            do {
-                reply(.answer(number, try await channel.queue.outcome(of: pending, as: ClientAnswer.self)))
-            } catch {
-                reply(.refusal(number, because: error))
-            }
-        }
+        pending.whenAnswered { reply(.outcome(number, of: pending)) }
     }
 
     private func findOutcome(of call: CallID, in group: GroupID, _ number: UInt64, _ reply: @escaping Reply) throws {
@@ -137,17 +165,25 @@ package struct ClientRequestHandler: Sendable {
     private func checkRestored(for request: ClientRequest) async throws {
         if case .schema = request { return }
         let channel = try registry.channel(to: request.group)
-        guard channel.options.durability != .inMemory, channel.options.sends, !request.isLocal else { return }
-        // A member that has just hosted the group has not begun to load it, and a loaded member still has to catch up.
-        let isServedElsewhere = channel.queue.isServedElsewhere.load(ordering: .relaxed) && channel.queue.refusal == nil
-        // A usual request need not ask the poller.
-        guard isServedElsewhere || channel.queue.state.withLock({ $0.ring == nil }) else { return }
+        guard !request.isLocal, mayLackState(channel) else { return }
+        let isServedElsewhere = isServedElsewhere(channel)
         let progress: String? = try await channel.onPoller { loop, shard in
             .some(loop.shards.value[shard]?.value.backlog == nil ? nil : loop.progress(of: channel.group))
         }
         guard isServedElsewhere || progress != nil else { return }
         let reason = progress ?? "Its replica has not caught up with the other members yet."
         throw LockstepError(.notExecuted, "The member \"\(node)\" did not run the call. \(reason)")
+    }
+
+    /// Returns false for a usual request, which need not ask the poller about the replica.
+    private func mayLackState(_ channel: CallChannel) -> Bool {
+        guard channel.options.durability != .inMemory, channel.options.sends else { return false }
+        return isServedElsewhere(channel) || channel.queue.state.withLock { $0.ring == nil }
+    }
+
+    /// A member that has just hosted the group has not begun to load it, and a loaded member still has to catch up.
+    private func isServedElsewhere(_ channel: CallChannel) -> Bool {
+        channel.queue.isServedElsewhere.load(ordering: .relaxed) && channel.queue.refusal == nil
     }
 
     /// Refuses a new session while the replica loads, so that the client can report the reason at its deadline.
@@ -160,6 +196,10 @@ package struct ClientRequestHandler: Sendable {
         if let progress {
             throw LockstepError(.notExecuted, "The member \"\(node)\" has opened no session. \(progress)")
         }
+    }
+
+    private func checkCalls(_ arguments: [UInt8], of method: UInt32, _ channel: CallChannel) throws {
+        try arguments.withUnsafeBytes { try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) } }
     }
 
     private func check(_ arguments: UnsafeRawBufferPointer, of method: UInt32, _ channel: CallChannel) throws {
@@ -198,6 +238,11 @@ package struct ClientRequestHandler: Sendable {
 }
 
 extension ClientMessage {
+    /// Returns the message for the outcome of an ordered request, which must be there.
+    fileprivate static func outcome(_ number: UInt64, of reply: PendingReply) -> ClientMessage {
+        do { return .answer(number, try reply.outcome()) } catch { return .refusal(number, because: error) }
+    }
+
     /// Returns the message that tells a client that its request was not run, or that the outcome is unknown.
     static func refusal(_ number: UInt64, because error: any Error) -> ClientMessage {
         let error = error as? LockstepError ?? LockstepError(.notExecuted, "The member did not run it: \(error)")

@@ -1,8 +1,9 @@
 import Logging
+import Synchronization
 
 /// Lets clients call groups through this node: on this host at an address of its own, and from other hosts at the node's port.
 ///
-/// One thread serves all clients and waits for none: tasks run their requests.
+/// One thread serves all clients and waits for none. It begins the usual requests itself, and tasks run the requests that may wait.
 final class ClientServer: Sendable {
     private let orders: OrderQueue<ClientServerLoop.Order>
     private let drained = PendingReply()
@@ -63,12 +64,18 @@ package final class ClientGuest: SocketLink {
     var unanswered = 0
     /// The queues in which the client's requests to a group begin in order.
     var ways: [Way: AsyncStream<Job>.Continuation] = [:]
+    /// The requests in ``ways`` that have not begun. A later request must not pass them.
+    let queuedJobs = JobCount()
     /// The numbers of the unanswered requests with long arguments.
     var longRequests: Set<UInt64> = []
     /// One watch for each session; there may be several with one group.
     var watches: [ClientWatch] = []
 
     package typealias Job = (number: UInt64, request: ClientRequest)
+
+    final class JobCount: Sendable {
+        let count = Atomic(0)
+    }
 
     struct Way: Hashable {
         let group: GroupID

@@ -1,4 +1,5 @@
 import Logging
+import Synchronization
 
 /// The thread of a ``ClientServer``.
 package final class ClientServerLoop: SocketLoop {
@@ -20,6 +21,10 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     package static let messagesPerTurn = 64
+    /// The nanoseconds for which the thread stays awake after a request. A client's next request often follows within that time.
+    private static let pollTime: Int64 = 100_000
+    /// The size of the longest result that the thread of a replica sends itself.
+    private static let directBytesMax = 4096
 
     package let sockets: SocketSet<ClientMessage, ClientGuest, Order>
     private let handler: ClientRequestHandler
@@ -28,6 +33,9 @@ package final class ClientServerLoop: SocketLoop {
     /// Nil until the node begins to leave.
     private var drained: PendingReply?
     private var hasMajority = true
+    private lazy var lender = LoopLender(self)
+    /// The number of requests in the present turn.
+    private var requestsOfTurn = 0
 
     private var valueLimit: ValueLimit { handler.registry.parts.limit }
 
@@ -59,6 +67,7 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     package func finishTurn() {
+        if exchange(&requestsOfTurn, with: 0) > 0 { sockets.pollTime = Self.pollTime }
         if let drained, sockets.links.allSatisfy({ $0.unanswered == 0 }) { drained.succeed(()) }
     }
 
@@ -121,17 +130,46 @@ package final class ClientServerLoop: SocketLoop {
         guest.unanswered += 1
         do {
             // Looked up first, so that a client has queues only for groups that exist.
-            let queue = try handler.registry.channel(to: request.group).queue
+            let channel = try handler.registry.channel(to: request.group)
+            let queue = channel.queue
             if queue.refusal?.code == .notReplica {
                 send(.replicas(request.group, queue.replicas.map(\.incarnation)), on: guest)
             }
             let isLong = request.argumentBytes > ControlLimit.payloadBytesMax
+            requestsOfTurn += 1
+            if !isLong, guest.queuedJobs.count.load(ordering: .acquiring) == 0 {
+                let isAlone = requestsOfTurn == 1 && guest.unanswered == 1
+                switch try handler.attempt(request, as: number, through: channel, isAlone: isAlone, replying(to: guest))
+                {
+                case .answered(let message): return reply(message, to: guest)
+                case .begun: return
+                case .needsTask: break
+                }
+            }
+            guest.queuedJobs.count.add(1, ordering: .relaxed)
             let isPassing = !guest.longRequests.isEmpty && !isLong && request.orderedSession == nil
             if isLong { guest.longRequests.insert(number) }
             way(.init(group: request.group, isPassing: isPassing), of: guest).yield((number, request))
         } catch {
             reply(.refusal(number, because: error), to: guest)
         }
+    }
+
+    /// Returns the function with which any thread answers a client. That thread sends a short answer itself if the loop rests.
+    private func replying(to guest: ClientGuest) -> ClientRequestHandler.Reply {
+        { [lender, number = guest.connection.number] message in
+            if lender.borrow({ $0.replyAlone(message, to: number) }) == true { return }
+            lender.orders.give(.reply(to: number, message))
+        }
+    }
+
+    /// Sends the short answer to a client's only request. Returns false, and does nothing, for any other message.
+    private func replyAlone(_ message: ClientMessage, to number: UInt64) -> Bool {
+        guard case .answer(_, let answer) = message, answer.outcome.byteCount <= Self.directBytesMax, drained == nil,
+            let guest = sockets[number], guest.unanswered == 1, guest.connection.waitingBytes == 0
+        else { return false }
+        reply(message, to: guest)
+        return true
     }
 
     /// Requests to one group begin in their order, and do not wait for requests to another.
@@ -141,8 +179,9 @@ package final class ClientServerLoop: SocketLoop {
         let handler = handler
         let orders = sockets.orders
         let guestNumber = guest.connection.number
-        Task {
+        Task { [queued = guest.queuedJobs] in
             for await job in jobs {
+                defer { queued.count.subtract(1, ordering: .releasing) }
                 await handler.begin(job.request, as: job.number) { message in
                     guard case (.watch, .answer) = (job.request, message) else {
                         orders.give(.reply(to: guestNumber, message))

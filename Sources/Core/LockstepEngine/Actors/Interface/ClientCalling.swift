@@ -16,7 +16,7 @@ package protocol ClientCalling: AnyObject, Sendable {
     /// The members of the cluster.
     var members: [ClusterView.Member] { get }
 
-    /// Encodes an update and hands it to the client's thread.
+    /// Sends an update for a task that waits for the result next.
     func send(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> ClientUpdate

@@ -3,7 +3,7 @@ extension ReplicatedActor {
     ///
     /// `assumeIsolated` does the same, but asks the Swift runtime for the current executor, which takes longer than a
     /// call. A poller's check only compares two words.
-    nonisolated func inIsolation<Value>(_ body: (isolated Self) throws -> Value) rethrows -> Value {
+    package nonisolated func inIsolation<Value>(_ body: (isolated Self) throws -> Value) rethrows -> Value {
         actorSystem.checkIsolated()
         return try inIsolationOfItsMaker(body)
     }

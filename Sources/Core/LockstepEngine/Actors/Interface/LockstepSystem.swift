@@ -127,6 +127,9 @@ public final class LockstepSystem: DistributedActorSystem {
         }
     }
 
+    /// The `now` of ``context``, also between two calls.
+    var timeOfLastUpdate: Timestamp { running.value.context.now }
+
     private func checkInside() {
         checkIsolated()
         precondition(running.value.phase != .outside, "`context` may be used only while an update or a query runs")

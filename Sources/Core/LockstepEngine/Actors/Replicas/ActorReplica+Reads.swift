@@ -2,18 +2,30 @@ import LockstepLog
 
 // Lets queries pass the pending updates of other keys. `docs/internals/reads.md` has the rules.
 extension ActorReplica {
-    package func answer(_ queries: [OutgoingQuery], passing records: [LogRecord], after applied: UInt64) {
-        guard let finder = system.keyFinder else { return }
+    package var leasedState: LeasedState? {
+        LeasedState(runner: self, actor: actor, keyFinder: system.keyFinder, time: system.timeOfLastUpdate)
+    }
+
+    package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? { hasDeliveredAll ? leasedState : nil }
+
+    package func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? {
+        guard let finder = system.keyFinder else { return nil }
         nonisolated(unsafe) let replica = self
         nonisolated(unsafe) let shard = finder
         pendingKeys.noteApplied(applied)
+        for record in records { actor.inIsolation { replica.markKeys(of: record, shard, on: $0) } }
+        return pendingKeys.containsAll ? nil : pendingKeys
+    }
+
+    package func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {
+        guard let finder = system.keyFinder else { return }
+        nonisolated(unsafe) let replica = self
+        nonisolated(unsafe) let shard = finder
+        system.passedKeys = marks
         actor.inIsolation { actor in
-            for record in records { replica.markKeys(of: record, shard, on: actor) }
-            guard !replica.pendingKeys.containsAll else { return }
-            replica.system.passedKeys = replica.pendingKeys
             for query in queries { replica.answerIfUnmarked(query, shard, on: actor) }
-            replica.system.passedKeys = nil
         }
+        system.passedKeys = nil
     }
 
     private func markKeys(of record: LogRecord, _ finder: any KeyFinder, on actor: isolated Actor) {

@@ -12,6 +12,8 @@ package final class DedicatedThread: SerialExecutor {
     private let backlogMax: Int
     private let whenRoom: @Sendable () -> Void
     private let sleeper = Sleeper()
+    /// Lets a reader use the replica while the thread sleeps.
+    private let stateLock = LoopLock()
     private let state = Mutex(State())
     /// The thread that runs work now: the dedicated thread or, after it has ended, the one that adds work.
     private let thread = Atomic<UInt>(0)
@@ -117,6 +119,23 @@ package final class DedicatedThread: SerialExecutor {
         add(.command { body(self.replica) })
     }
 
+    /// Returns the replica's state until ``takeStateBack()``; nil unless the thread has done all its work.
+    func lendState() -> LeasedState? {
+        guard stateLock.takeIfFree() else { return nil }
+        thread.store(currentThread(), ordering: .relaxed)
+        guard state.withLock({ $0.work.isEmpty }), var lent = replica?.leasedState else {
+            takeStateBack()
+            return nil
+        }
+        lent.thread = self
+        return lent
+    }
+
+    func takeStateBack() {
+        thread.store(0, ordering: .relaxed)
+        stateLock.letGo()
+    }
+
     /// Drops the messages that wait, and ends the thread when the update that runs is over.
     package func end() {
         state.withLock { state in
@@ -146,13 +165,16 @@ package final class DedicatedThread: SerialExecutor {
     // MARK: - On the dedicated thread
 
     private func run() {
-        thread.store(currentThread(), ordering: .relaxed)
         while true {
+            thread.store(currentThread(), ordering: .relaxed)
             let wakes = sleeper.wakes
             let due = replica?.driveEffects() ?? nil
             switch next() {
             case .perform(let work): perform(work)
-            case .sleep: sleeper.sleep(since: wakes, until: due)
+            case .sleep:
+                stateLock.letGo()
+                sleeper.sleep(since: wakes, until: due)
+                stateLock.takeBack()
             case .end: return
             }
         }

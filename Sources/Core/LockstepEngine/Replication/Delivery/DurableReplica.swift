@@ -291,25 +291,50 @@ package final class DurableReplica: Replica {
         if !later.isEmpty { holdCaller(.queries(later)) }
     }
 
-    /// An update runs nowhere before every holder has reported it on disk. So a holder's query need not wait for any later update.
+    /// An update runs nowhere before every holder has reported it on disk. So a holder's read need not wait for any later update.
+    private func readsAsHolder(at place: Int) -> Bool {
+        guard isLive, catchUpEnd == nil, !isFenced, let holders else { return false }
+        return holders >> place & 1 == 1
+    }
+
+    /// Returns the held records up to an index whose keys the actor has yet to mark.
+    private func takeUnmarkedRecords(upTo index: UInt64) -> [LogRecord] {
+        guard index > keysMarkedUpTo else { return [] }
+        defer { keysMarkedUpTo = index }
+        return steps[endOfSteps(upTo: keysMarkedUpTo)..<endOfSteps(upTo: index)].compactMap(\.record)
+    }
+
+    package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? {
+        guard readsAsHolder(at: place), let session, var state = runner.lendState(place: place, hasDeliveredAll: true)
+        else { return nil }
+        let persisted = session.persisted
+        if persisted > applied.index {
+            state.pendingKeys = state.runner.markKeys(of: takeUnmarkedRecords(upTo: persisted), after: applied.index)
+        }
+        // A session that has ended has skipped its last entries.
+        guard !session.hasEnded, persisted <= applied.index || state.pendingKeys != nil else {
+            state.thread?.takeStateBack()
+            return nil
+        }
+        state.time = state.pendingKeys?.time ?? state.time
+        return state
+    }
+
     package func takeLeased(from unordered: inout UnorderedQueries, place: Int) {
-        let isCaughtUp = isLive && catchUpEnd == nil
-        guard isCaughtUp, !isFenced, let session, let holders, holders >> place & 1 == 1 else { return }
+        guard readsAsHolder(at: place), let session else { return }
         let queries = unordered.takeLeased()
         guard !queries.isEmpty else { return }
         let persisted = session.persisted
         guard persisted > applied.index else { return answerNow(queries) }
-        let end = endOfSteps(upTo: persisted)
-        let start = endOfSteps(upTo: keysMarkedUpTo)
-        let records = steps[start..<end].compactMap(\.record)
-        keysMarkedUpTo = persisted
+        let records = takeUnmarkedRecords(upTo: persisted)
         runner.command { [applied] runner in
-            if !session.hasEnded { runner?.answer(queries, passing: records, after: applied.index) }
+            guard !session.hasEnded, let marks = runner?.markKeys(of: records, after: applied.index) else { return }
+            runner?.answer(queries, passing: marks)
         }
         // A dedicated thread answers later, and then skips the queries here.
         let waiting = queries.filter { !$0.reply.isAnswered }
         guard !waiting.isEmpty else { return }
-        steps.insert(.queries(waiting), at: end)
+        steps.insert(.queries(waiting), at: endOfSteps(upTo: persisted))
         dropAnsweredCallers()
     }
 

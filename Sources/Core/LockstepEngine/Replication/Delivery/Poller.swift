@@ -1,5 +1,6 @@
 import CLockstep
 import DequeModule
+import Glibc
 import LockstepFabric
 import Synchronization
 
@@ -12,6 +13,8 @@ import Synchronization
 package final class Poller: SerialExecutor {
     /// Jobs of actors and tasks that run between two turns.
     static let jobsPerTurnMax = 256
+    /// The nanoseconds for which a reader waits for the end of a turn. A query that the poller answers takes about as long.
+    private static let readerPatience: Int64 = 200_000
 
     /// The index among the node's pollers.
     package let index: Int
@@ -21,6 +24,10 @@ package final class Poller: SerialExecutor {
     package let lease: Lease
     let lags: LagBoard
     let loopLock = LoopLock()
+    /// Decides which thread may touch the replicas. The poller releases this lock between turns too, for threads that only read.
+    let stateLock = LoopLock()
+    /// The value of `thread` before the present reader has come. Only the holder of the state lock touches it.
+    private nonisolated(unsafe) var threadBeforeReader: UInt = 0
     private let inbox = Mutex(Inbox())
     private let waker: FabricWaker
     /// The thread that runs jobs now: the poller's, that of a task that borrows the loop, or, after the poller has
@@ -86,7 +93,12 @@ package final class Poller: SerialExecutor {
     /// Turns a shard on this thread; false if the poller is awake, or will be because a caller waits for it.
     private func borrowLoop(for shard: Int, until reply: PendingReply) -> Bool {
         guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return false }
+        guard stateLock.takeIfFree() else {
+            loopLock.letGo()
+            return false
+        }
         guard !loop._withUnsafeGuaranteedRef({ $0.isAwaited }) else {
+            stateLock.letGo()
             loopLock.letGo()
             return false
         }
@@ -99,6 +111,7 @@ package final class Poller: SerialExecutor {
             return loop.endBorrowing(for: shard) { waker.noteAsleep() }
         }
         thread.store(sleeping, ordering: .relaxed)
+        stateLock.letGo()
         loopLock.letGo()
         if !mayRest { waker.wake() }
         return true
@@ -127,6 +140,38 @@ package final class Poller: SerialExecutor {
         }
         if isTaken && !isOnThread { waker.wake() }
         return isTaken
+    }
+
+    // MARK: - Readers
+
+    /// Keeps the poller between two turns until ``endReading()``. Returns false if its turn takes long, or the poller has ended.
+    func beginReading() -> Bool {
+        guard stateLock.take(within: Self.readerPatience) else { return false }
+        threadBeforeReader = thread.load(ordering: .relaxed)
+        thread.store(currentThread(), ordering: .relaxed)
+        return true
+    }
+
+    /// Returns the state of a shard to the present reader; nil if a linearizable read would have to wait.
+    func borrowState(of queue: SendQueue) -> LeasedState? {
+        loop?._withUnsafeGuaranteedRef { loop in
+            // A deleted group leaves its number to a later group.
+            guard let engine = loop.shards.value[queue.shard], engine.value.queue === queue else { return nil }
+            return engine.value.lendState()
+        }
+    }
+
+    func endReading() {
+        thread.store(threadBeforeReader, ordering: .relaxed)
+        stateLock.letGo()
+    }
+
+    /// Lets a waiting reader in, between two turns.
+    func admitReader() {
+        guard stateLock.isWanted else { return }
+        stateLock.letGo()
+        sched_yield()
+        stateLock.takeBack()
     }
 
     // MARK: - The poller's thread

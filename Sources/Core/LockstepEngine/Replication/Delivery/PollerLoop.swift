@@ -143,9 +143,11 @@ package final class PollerLoop {
     /// - Parameter turns: The number of turns since the last check.
     package func step(_ turns: inout Int) {
         turns += 1
-        if turn() {
+        let hasWorked = turn()
+        poller.admitReader()
+        if hasWorked {
             spinner.value.noteWork()
-        } else if mustLetGo || !spinner.value.mayTurnAgain(beside: { fabric.coresWantedByPeers(beside: $0) }) {
+        } else if mustLetGo || !mayTurnAgain() {
             park()
             turns = turnsPerExpiryMax
         }
@@ -153,6 +155,14 @@ package final class PollerLoop {
             expire()
             turns = 0
         }
+    }
+
+    /// Pauses or yields after an idle turn; false if the thread should park. A yield may take long, so readers need not wait for it.
+    private func mayTurnAgain() -> Bool {
+        let mayYield = spinner.value.core == nil
+        if mayYield { poller.stateLock.letGo() }
+        defer { if mayYield { poller.stateLock.takeBack() } }
+        return spinner.value.mayTurnAgain { fabric.coresWantedByPeers(beside: $0) }
     }
 
     /// True if a task wants to turn the loop itself, and no caller waits for this thread. The messages of several tasks
@@ -184,10 +194,12 @@ package final class PollerLoop {
             hasWorked = turn()
             poller.progress.park()
             isLent = !hasWorked && fabric.isWithinHost
+            if !hasWorked { poller.stateLock.letGo() }
             if isLent { poller.loopLock.letGo() }
             return hasWorked
         }
         if isLent { poller.takeLoopBack() }
+        if !hasWorked { poller.stateLock.takeBack() }
         poller.progress.unpark()
         if hasWorked { spinner.value.noteWork() }
     }

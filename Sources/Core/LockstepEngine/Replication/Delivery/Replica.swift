@@ -22,6 +22,11 @@ package protocol Replica: EffectRunner {
     /// Takes those leased queries that need not wait for the delivery of the received messages. This member holds its lease.
     func takeLeased(from queries: inout UnorderedQueries, place: Int)
 
+    /// Returns the state for a reader that holds the poller's state lock; nil if the reader would have to wait. This member holds its lease.
+    ///
+    /// - Parameter hasDeliveredAll: True if every message that this member has received is delivered.
+    func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState?
+
     /// Runs a call to this member alone, between two updates, perhaps later.
     func serve(_ call: MemberCall)
 
@@ -139,12 +144,18 @@ package protocol ReplicaState: AnyObject {
 package protocol MessageRunner: ReplicaState, EffectRunner {
     func answer(_ queries: [OutgoingQuery])
 
-    /// Answers those queries whose keys no pending update may change, and leaves the other queries unanswered.
+    /// The state as it is now; nil if there is no actor.
+    var leasedState: LeasedState? { get }
+
+    /// Marks the keys of pending updates, and returns all marks; nil if any state may change.
     ///
     /// - Parameters:
     ///   - records: The records that have become pending since the last call of this method.
     ///   - applied: The index of the last entry that has run.
-    func answer(_ queries: [OutgoingQuery], passing records: [LogRecord], after applied: UInt64)
+    func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys?
+
+    /// Answers those queries whose keys are not marked, and leaves the other queries unanswered.
+    func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys)
 
     /// Runs a call to this member alone.
     func serve(_ call: MemberCall)
@@ -234,6 +245,8 @@ extension Replica {
     package func answer(_ queries: [OutgoingQuery]) {}
 
     package func takeLeased(from queries: inout UnorderedQueries, place: Int) {}
+
+    package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? { nil }
 
     package func serve(_ call: MemberCall) {
         call.refuse("The group has no methods. Call a group that hosts an actor.")

@@ -61,7 +61,7 @@ package final class SendQueue: Sendable {
         package static func pipelining(deadline: Int64) -> Caller { Caller(interest: .later, deadline: deadline) }
 
         /// A task that waits for the outcome at once. It turns the poller's loop itself if it can.
-        static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
+        package static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
     }
 
     package struct State: ~Copyable {
@@ -228,7 +228,7 @@ package final class SendQueue: Sendable {
     /// There is never room for all parts of a long message.
     ///
     /// - Throws: The reason why the message cannot be sent, such as a method that some member lacks.
-    func trySend(_ message: CallArguments, for caller: Caller) throws(LockstepError) -> PendingReply? {
+    package func trySend(_ message: CallArguments, for caller: Caller) throws(LockstepError) -> PendingReply? {
         guard message.byteCount <= min(Self.writtenUnderLockMax, payloadMax) else {
             guard !needsParts(message), let space = try claimNow(message.byteCount, upTo: 1) else { return nil }
             return try commit(message, into: space, for: caller)
@@ -348,6 +348,12 @@ package final class SendQueue: Sendable {
 
     /// The reason why this queue refuses calls; nil if there is none.
     package var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
+
+    /// True if this node's own replica answers leased queries.
+    var answersByLease: Bool {
+        trustsLease && !isForwarding.load(ordering: .relaxed)
+            && state.withLock { $0.failure == nil && $0.refusal == nil }
+    }
 
     /// Submits a query with its consistency, for a task that awaits the answer at once.
     func ask(_ query: OutgoingQuery) {

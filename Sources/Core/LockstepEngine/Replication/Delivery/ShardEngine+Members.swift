@@ -39,12 +39,10 @@ extension ShardEngine {
         guard call.way != .local else { return replica.serve(call) }
         let reply = PendingReply(onCancel: .waitsOn)
         queue.ask(OutgoingQuery(content: .asked(call), way: call.way, deadline: call.deadline, reply: reply))
-        Task {
-            do {
-                try await reply.value(as: Void.self)
-            } catch {
-                call.refuse((error as? LockstepError)?.message ?? "\(error)")
-            }
+        reply.whenAnswered {
+            guard let error = reply.failure else { return }
+            // The thread that fails a query may hold locks that the refusal needs.
+            Task { call.refuse((error as? LockstepError)?.message ?? "\(error)") }
         }
     }
 }

@@ -123,6 +123,16 @@ package struct ShardEngine: ~Copyable {
     /// Runs the effects that are ready, and notes when the next are due.
     package mutating func driveEffects() { effectsDue = replica.driveEffects() }
 
+    /// Returns the replica's state; nil if a linearizable read would have to wait.
+    func lendState() -> LeasedState? {
+        guard !hasFailed, backlog == nil, let active = active?.place, !active.value.isSuspended, !active.value.isHeld,
+            active.value.mayChange, queue.poller.lease.holds
+        else { return nil }
+        return replica.lendState(
+            place: active.value.part.layout.me,
+            hasDeliveredAll: active.value.core.delivered >= active.value.core.received)
+    }
+
     /// True if a turn would find work, as far as can be seen here at once.
     var hasNews: Bool { !hasFailed && active?.value.hasNews(queue) == true }
 

@@ -47,6 +47,10 @@ package final class ThreadedReplica: RunnerHost {
 
     package func answer(_ queries: [OutgoingQuery]) { thread.command { $0?.answer(queries) } }
 
+    package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? {
+        hasDeliveredAll ? thread.lendState() : nil
+    }
+
     package func serve(_ call: MemberCall) {
         thread.command { replica in
             guard let replica else { return call.refuse(LockstepError.hasLeft.message) }

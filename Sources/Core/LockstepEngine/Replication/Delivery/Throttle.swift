@@ -25,7 +25,7 @@ package final class Throttle: Sendable {
     private let closed = Atomic<Bool>(false)
     private let state = Mutex(State())
 
-    var isClosed: Bool { closed.load(ordering: .relaxed) }
+    package var isClosed: Bool { closed.load(ordering: .relaxed) }
 
     /// Follows the outbox.
     ///

@@ -29,7 +29,7 @@ public struct Delivery: Sendable {
 
     /// Creates a call whose result goes only to a task of this process.
     @inline(__always)
-    init(_ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ pending: consuming PendingReply?) {
+    package init(_ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ pending: consuming PendingReply?) {
         self.method = method
         self.pending = pending
         reader = WireReader(arguments)

@@ -35,7 +35,9 @@ private final class Recorder: MessageRunner {
     func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
 
     func checkReplay() {}
-    func answer(_ queries: [OutgoingQuery], passing records: [LogRecord], after applied: UInt64) {}
+    var leasedState: LeasedState? { nil }
+    func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? { nil }
+    func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {}
     func endReplay(executed: [UInt64]) {}
 
     func enter(_ history: HistoryID) {}

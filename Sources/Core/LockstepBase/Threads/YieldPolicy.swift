@@ -1,10 +1,13 @@
+import CLockstep
+import Glibc
+
 /// The rules for how often a thread that shares its core lets others run before it parks, and when it parks at once:
 /// arithmetic on times that the caller reads, in nanoseconds of the monotonic clock.
 ///
 /// The awaited thread is often next in line on the same core, and then no thread has to be woken. (Three members on two
 /// cores, 10 KB messages: twice the throughput of parking at once.) But if unrelated work has the core, a yield lasts
 /// as long as the scheduler lets that work run, whereas a parked thread gets the core as soon as it is woken.
-struct YieldPolicy {
+package struct YieldPolicy {
     /// The most yields before the thread parks; more did not help.
     static let yieldsMax = 20
     /// A longer wait means that unrelated work has the core. The other members of a group keep it for less time: they
@@ -23,8 +26,10 @@ struct YieldPolicy {
     private var undisturbedSince: Int64 = 0
     private var backoff = YieldPolicy.backoffMin
 
+    package init() {}
+
     /// Records that there was work, so the thread may yield again before it parks.
-    mutating func noteWork() { yieldsLeft = Self.yieldsMax }
+    package mutating func noteWork() { yieldsLeft = Self.yieldsMax }
 
     /// Returns true if the thread should yield now and then report the duration; false if it should park.
     mutating func mayYield(at now: Int64) -> Bool {
@@ -47,5 +52,30 @@ struct YieldPolicy {
         yieldsAgainAt = now + backoff
         undisturbedSince = yieldsAgainAt
         backoff = min(backoff * 2, Self.backoffMax)
+    }
+}
+
+extension YieldPolicy {
+    /// Lets others run on this core, if that may help. Returns false if the thread should park.
+    package mutating func giveWay() -> Bool {
+        let start = now()
+        guard mayYield(at: start) else { return false }
+        sched_yield()
+        let end = now()
+        note(wait: end - start, until: end)
+        return true
+    }
+
+    /// Yields and checks a condition in turn, for some nanoseconds at most. Returns true if the condition has become true.
+    @discardableResult
+    package mutating func poll(for time: Int64, until isDone: () -> Bool) -> Bool {
+        guard !lockstep_time_is_simulated() else { return false }
+        let deadline = now() + time
+        while now() < deadline {
+            noteWork()
+            guard giveWay() else { break }
+            if isDone() { return true }
+        }
+        return false
     }
 }
