@@ -3,7 +3,7 @@ import LockstepShards
 
 /// The actor of a simulation of shards. Each key has the list of the calls that have named it, in the order in which they have run.
 @Replicated
-distributed actor KeyedChronicle {
+distributed actor KeyedChronicle: SplitChronicle {
     typealias Change = UInt64
 
     private var lists = KeyedMap<String, [UInt64]>()
@@ -13,8 +13,8 @@ distributed actor KeyedChronicle {
     distributed func add(_ call: UInt64, to keys: [String]) -> [Int] {
         publish(call)
         return keys.map { key in
-            lists[key, default: []].append(call)
-            return lists[key, default: []].count - 1
+            append(call, to: key)
+            return length(of: key) - 1
         }
     }
 
@@ -35,13 +35,17 @@ distributed actor KeyedChronicle {
     distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { lists[$0] ?? [] } }
 
     @Query distributed func keys() -> [String] { Array(lists.keys) }
+
+    func length(of key: String) -> Int { lists[key]?.count ?? 0 }
+
+    func append(_ call: UInt64, to key: String) { lists[key, default: []].append(call) }
 }
 
 /// The release to which a simulation upgrades its nodes.
 enum SecondRelease {
     /// The chronicle with each list in the reverse order. Both forms have one encoding, so only the checkers notice a missed migration.
     @Replicated(level: 2)
-    distributed actor KeyedChronicle {
+    distributed actor KeyedChronicle: SplitChronicle {
         typealias Change = UInt64
 
         @Migrated(from: "lists", at: 2, up: Self.reversed, down: Self.reversed)
@@ -53,8 +57,8 @@ enum SecondRelease {
         distributed func add(_ call: UInt64, to keys: [String]) -> [Int] {
             publish(call)
             return keys.map { key in
-                latestFirst[key, default: []].insert(call, at: 0)
-                return latestFirst[key, default: []].count - 1
+                append(call, to: key)
+                return length(of: key) - 1
             }
         }
 
@@ -75,6 +79,10 @@ enum SecondRelease {
         distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { Self.reversed(latestFirst[$0] ?? []) } }
 
         @Query distributed func keys() -> [String] { Array(latestFirst.keys) }
+
+        func length(of key: String) -> Int { latestFirst[key]?.count ?? 0 }
+
+        func append(_ call: UInt64, to key: String) { latestFirst[key, default: []].insert(call, at: 0) }
     }
 }
 

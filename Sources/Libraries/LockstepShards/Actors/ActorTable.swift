@@ -106,6 +106,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
             return value
         }
         store(activations[0], from: actor)
+        shard.scope.noteWrite(of: digest)
         if !undoLog.isEmpty { undoLog = [] }
         if shard.hasStagedWork { shard.commitStagedWork(in: actor) }
         return value

@@ -18,6 +18,9 @@ protocol ShardLinks: Sendable {
 
     nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome]
 
+    /// Returns when a shard has answered an ordered read, and so can run updates.
+    func probe(_ shard: Int, by deadline: Int64) async throws
+
     func checkMove(of slots: Range<Int>, at shard: Int, within timeout: Duration) async throws -> MoveCheck
 }
 
@@ -134,6 +137,19 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     }
 
     // MARK: - For the router
+
+    func probe(_ shard: Int, by deadline: Int64) async throws {
+        do {
+            let _: [TicketOutcome] = try await withGroup(shard) {
+                try await $0.ending(by: deadline).ask(.outcomes, [Int64]())
+            }
+        } catch let error as LockstepError where error.code == .noAnswer || error.code == .outcomeUnknown {
+            throw LockstepError(
+                .notExecuted,
+                "The call was not sent, because shard \(shard) has one of its keys and does not answer. `lockstep status` shows why.",
+                cause: error)
+        }
+    }
 
     func layout(by deadline: Int64) async throws -> SlotLayout {
         do {

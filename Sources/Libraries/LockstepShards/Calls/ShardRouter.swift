@@ -23,6 +23,8 @@ final class ShardRouter: Sendable {
     private static let sentCallGrace: Int64 = 20_000_000
     /// The least nanoseconds between two alarms, so that deadlines that are close together share one alarm.
     private static let alarmSpacing: Int64 = 2_000_000
+    /// The nanoseconds for which a shard that has answered a probe counts as serving.
+    private static let probeValidity: Int64 = 100_000_000
 
     /// An update on its way to its shard.
     ///
@@ -92,6 +94,8 @@ final class ShardRouter: Sendable {
         var passed: [Int32] = []
         var gates: [Int: Gate] = [:]
         var lanes: [Lane] = []
+        /// The time until which each shard needs no probe.
+        var servesUntil: [Int: Int64] = [:]
         /// The number of calls without an outcome.
         var calls = 0
         /// The size of the arguments of the calls without an outcome.
@@ -109,13 +113,12 @@ final class ShardRouter: Sendable {
     }
 
     private let links: any ShardLinks
-    /// False only with the injected bug ``ShardBug/pipeline``.
-    private let ordersCalls: Bool
+    let injectedBug: ShardBug?
     private let state = Mutex(State())
 
     init(_ links: any ShardLinks, injectedBug: ShardBug?) {
         self.links = links
-        ordersCalls = injectedBug != .pipeline
+        self.injectedBug = injectedBug
     }
 
     deinit { state.withLock { $0.alarm.clear() } }
@@ -147,8 +150,9 @@ final class ShardRouter: Sendable {
         -> PendingReply
     {
         try keys.check()
-        let slots = keys.others.isEmpty || !ordersCalls ? [] : keys.sorted.map(Slot.of).withoutRepeats
+        let slots = keys.others.isEmpty || injectedBug == .pipeline ? [] : keys.sorted.map(Slot.of).withoutRepeats
         let routed = Routed(call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline)
+        if slots.count > 1 { try await waitForShards(of: slots, by: deadline) }
         while true {
             try Task.checkCancellation()
             switch change({ admit(routed, &$0) }) {
@@ -157,6 +161,21 @@ final class ShardRouter: Sendable {
             case .needsRoom(let room): try await room.value(as: Void.self)
             }
             guard now() < deadline else { throw Self.unsent }
+        }
+    }
+
+    /// Returns when all shards of a call serve. A call that met a stopped shard would hold its slots in the other shards until that is back.
+    private nonisolated(nonsending) func waitForShards(of slots: [Int], by deadline: Int64) async throws {
+        let first = try await owner(of: slots[0], by: deadline)
+        let present = now()
+        let doubtful = state.withLock { state in
+            let others = slots.lazy.map { [owners = state.owners] in Int(owners[$0]) }.filter { $0 != first }
+            return Set(others).filter { state.servesUntil[$0, default: 0] <= present }.sorted()
+        }
+        guard !doubtful.isEmpty else { return }
+        _ = try await Shards<DynamicActor>.concurrently(doubtful) { [self] shard in
+            try await links.probe(shard, by: deadline)
+            state.withLock { $0.servesUntil[shard] = now() + Self.probeValidity }
         }
     }
 

@@ -38,12 +38,21 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
 
     /// The shard of each slot, as runs of consecutive slots in ascending order. During a resize some slots may have moved on already.
     public var layout: [(slots: Range<Int>, shard: Int)] {
-        get async throws { try await groups.withControl(within: timeout) { try await $0.summary().layout.runs } }
+        get async throws { try await summary.layout.runs }
     }
 
     /// The number of shards that have a group. It includes the shards that a resize has emptied.
     public var groupCount: Int {
-        get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
+        get async throws { try await summary.groupCount }
+    }
+
+    /// The state of the map, with this handle's consistency.
+    private var summary: ShardMap.Summary {
+        get async throws {
+            try await groups.withControl(within: timeout) {
+                try await ShardControl($0.map.reading(consistency), groups).summary()
+            }
+        }
     }
 
     /// Returns when the shards have begun, and this process can call each of them.
@@ -144,7 +153,8 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         return try await router.submit(EncodedCall(method, arguments), keys, by: coarseDeadline(after: timeout))
     }
 
-    /// Runs a query in the shard of its keys. If these are not all free in one shard, the query runs like an update.
+    /// Runs a query in the shard of its keys. If these are in several shards, the query gets copies of the other entries. Only after
+    /// repeated conflicts with updates does it run like an update.
     public nonisolated(nonsending) func query<Result: Codable & Sendable>(
         _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
@@ -166,7 +176,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         let slot = keys.firstSlot
         let deadline = now().deadline(after: timeout)
         var shard = try await router.owner(of: slot, by: deadline)
-        // After a few redirections the slot is probably moving. The query then runs as an update, which cannot starve.
+        // After a few redirections the slot is probably moving.
         let attempts = 4
         for _ in 0..<attempts {
             do {
@@ -183,7 +193,15 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
                 shard = owner
             }
         }
-        let read = try ShardMethod.read.call(OrderedQuery(call: EncodedCall(method, arguments), keys: keys.sorted))
+        let call = try EncodedCall(method, arguments)
+        let optimistic = OptimisticRead(call: call, keys: keys.sorted, router: router, deadline: deadline) {
+            shard, step in
+            try await groups.withGroup(shard) { try await limited($0, by: deadline).ask(.readStep, step) }
+        }
+        if ShardMethod(number: method) == nil, let outcome = try await optimistic.run() {
+            return try ReplyOutcome(outcome, in: groups.referenceScope).value()
+        }
+        let read = try ShardMethod.read.call(OrderedQuery(call: call, keys: optimistic.keys))
         do {
             return try await router.submit(read, keys, by: deadline).value()
         } catch let error as LockstepError where error.code == .outcomeUnknown {

@@ -33,6 +33,17 @@ final class KeyScope {
     var owner: UInt64?
     /// True if a method that fails is undone.
     var rollsBack = false
+    /// Nil unless an optimistic read may want to validate its copies.
+    @exclusivity(unchecked) var writes: RecentWrites?
+
+    @usableFromInline
+    func noteWrite(of key: UInt64) {
+        writes?.note(key)
+        if writes?.keys.count == RecentWrites.keysMax { writes = nil }
+    }
+
+    /// Notes that the running method has removed entries without naming them.
+    static func noteWriteOfAllKeys() { ofThisThread?.writes = nil }
 
     /// True while a method runs in this scope.
     var isActive: Bool { Self.ofThisThread === self }
@@ -121,9 +132,12 @@ final class KeyScope {
     ///
     /// - Parameter digest: Nil if the key cannot be encoded.
     @usableFromInline
-    static func permits(_ digest: UInt64?, name: () -> String) -> Bool? {
+    static func permits(_ digest: UInt64?, toChange: Bool = false, name: () -> String) -> Bool? {
         guard let scope = ofThisThread else { return nil }
-        if let digest, scope.permits(digest) { return true }
+        if let digest, scope.permits(digest) {
+            if toChange { scope.noteWrite(of: digest) }
+            return true
+        }
         scope.fail(scope.keyNotNamed("has used the key \(name().prefix(ShardLog.quotedKeyLength)) without naming it"))
         return false
     }

@@ -29,7 +29,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     func permitted(_ key: Key, toChange: Bool) -> UInt64? {
         // The scope fails the call for a key that cannot be encoded.
         let digest = try? key.digest
-        if let isPermitted = KeyScope.permits(digest, name: { String(reflecting: key) }) {
+        if let isPermitted = KeyScope.permits(digest, toChange: toChange, name: { String(reflecting: key) }) {
             return isPermitted ? digest : nil
         }
         guard toChange, let shardLog else { return digest }
@@ -82,6 +82,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
 
     /// Removes all entries. A method of a sharded actor may do that only while ``LocalKeys/containsAll`` is true.
     public mutating func removeAll() {
+        KeyScope.noteWriteOfAllKeys()
         if KeyScope.reachesAll { entries = ReplicatedMap() } else { removeAll { _ in true } }
     }
 

@@ -40,6 +40,8 @@ public struct KeyedMapVisit {
     @usableFromInline var entriesLeft = Int.max
     /// The size of the further entries after which the work stops.
     @usableFromInline var bytesLeft = Int.max
+    /// False if the entries may travel in several messages.
+    @usableFromInline var limitsEntryBytes = true
     /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
     @usableFromInline var entriesByMap: [String: Int]?
     /// True if the work chooses the entries of some keys, instead of whole slots.
@@ -119,7 +121,7 @@ public struct KeyedMapVisit {
                 let start = writer.count
                 do {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
-                    try Self.check(entryBytes: writer.count - start)
+                    if limitsEntryBytes { try Self.check(entryBytes: writer.count - start) }
                     entriesLeft -= 1
                     if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
                 } catch {
@@ -140,7 +142,6 @@ public struct KeyedMapVisit {
             writer.removeAll()
             do {
                 try KeyedMap<Key, Value>.write((key, value), to: &writer)
-                try Self.check(entryBytes: writer.count)
                 try Self.decode(writer.bytes) { reader in
                     _ = try reader.read(Key.self)
                     _ = try reader.read(Value.self)

@@ -30,6 +30,10 @@ public final class Shard {
         var leaving: Range<Int>?
         /// The ticket of the last transaction that this shard has accepted from a task.
         var lastTicket: Int64 = 0
+        /// The split calls whose slots have not all answered, by ticket; nil if there is none.
+        var prepareRounds: [Int64: PrepareRound]?
+        /// The pieces of a ``LargePart`` that have arrived, by their source; nil if there is none.
+        var pieces: Unhashed<[Int: [[UInt8]]]>?
         /// The number of the last survey.
         var survey = 0
         /// The number of shards that have not answered this shard's ping for the last survey.
@@ -77,8 +81,8 @@ public final class Shard {
     private(set) var tuning = ShardTuning()
     private(set) var keyedMaps = KeyedMapList()
     /// The numbers of the methods that name keys. The schema is only made if they are needed.
-    private(set) lazy var keyedMethods = Set(
-        (schema()?.methods ?? []).filter { $0.keys != nil }.flatMap(\.forms).map(\.number))
+    private(set) lazy var keyedMethods = numbers { $0.keys != nil }
+    private(set) lazy var keyedQueries = numbers { $0.keys != nil && $0.isQuery }
     private var schema: () -> ActorSchema? = { nil }
     /// The actor's type, if its methods may use keys that they do not name.
     private(set) var localKeysUser: (any LocalKeysUser.Type)?
@@ -93,6 +97,8 @@ public final class Shard {
     @exclusivity(unchecked) var borrowed: [Loan] = []
     @usableFromInline let scope = KeyScope()
     var work = KeyWork()
+    /// The part of a move whose pieces this shard is sending.
+    var largePart: LargePart?
     @exclusivity(unchecked) var staged = StagedWork()
     /// The actors of a ``KeyedActor``; nil for an actor with keyed maps.
     var actors: (any RunningActors)? { didSet { scope.rollsBack = true } }
@@ -124,6 +130,10 @@ public final class Shard {
         actor.inIsolationOfItsMaker(attach)
         try (actor as? any KeyedActor)?.attachActors { try make(system) }
         return actor
+    }
+
+    private func numbers(ofMethodsWhere isWanted: (ActorSchema.Method) -> Bool) -> Set<UInt32> {
+        Set((schema()?.methods ?? []).filter(isWanted).flatMap(\.forms).map(\.number))
     }
 
     func owns(_ slot: Int) -> Bool { state.pointers[slot] == place?.index }
@@ -170,9 +180,7 @@ public final class Shard {
 
     private func mayRun(_ keys: NamedKeys, isQuery: Bool) throws -> Bool {
         try keys.check()
-        guard isQuery || mode != .slotQuery else {
-            throw LockstepError(.unsupported, "The method is not a query: call it as an update.")
-        }
+        guard isQuery || mode != .slotQuery else { throw LockstepError.notQuery }
         if mode == .transaction { try checkPresence(of: keys) }
         guard let place, mode != .transaction, keys.first != nil else { return true }
         try checkRunning()
@@ -340,6 +348,8 @@ public final class Shard {
         state = saved.state
         outcomes = saved.outcomes
         work = saved.work
+        largePart = nil
+        scope.writes = nil
         update(of: actor)?.protectMaps()
     }
 }
@@ -364,6 +374,8 @@ struct KeptOutcome: Codable, WireCodable, Sendable {
 }
 
 extension LockstepError {
+    static let notQuery = LockstepError(.unsupported, "The method is not a query: call it as an update.")
+
     static func inconsistent(_ family: GroupID, _ reason: String) -> LockstepError {
         LockstepError(
             .shardsInconsistent,

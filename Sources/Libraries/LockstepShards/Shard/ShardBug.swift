@@ -32,4 +32,6 @@ package enum ShardBug: String, CaseIterable, Sendable {
     case changesStay = "changes-stay"
     /// A query passes the pending updates of its own keys.
     case noMarks = "no-marks"
+    /// A query of several shards does not check that its copies are still valid.
+    case noValidation = "no-validation"
 }

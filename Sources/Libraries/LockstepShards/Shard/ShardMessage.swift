@@ -27,6 +27,8 @@ struct CrossShardTransaction: Codable, Sendable {
     var context: Unhashed<CallerContext>?
     /// The shard in which the transaction must run; nil for any shard.
     var home: Int?
+    /// Nil unless the transaction leaves the entries in their slots.
+    var split: SplitProgress?
 }
 
 /// The entries of some keys in one slot.
@@ -43,8 +45,9 @@ struct Loan: Codable, Sendable {
 /// The reasons why the calls for a slot wait, and these calls.
 @Wire
 struct SlotHold: Codable, Sendable {
-    /// True while a transaction has borrowed entries of the slot.
+    /// True while a transaction has borrowed entries of the slot, or has locked the slot for its ``part``.
     var isLent = false
+    var part: PreparedPart?
     /// True from the first part of the slot's move until the last part.
     var isArriving = false
     /// The loan that has come back while the slot was arriving.
@@ -67,6 +70,8 @@ struct MoveOrder: Codable, Sendable {
     var checksEntries: Bool?
     /// The slots that the source gives up next, by the last ``PartReceipt``.
     var nextSlots: Range<Int>?
+    /// The piece that the source sends next, by the same receipt.
+    var nextPiece: LargePart.Offset?
 }
 
 /// A shard's answer to the question whether the entries of some slots can move.
@@ -91,6 +96,8 @@ struct MovePart: Codable, Sendable {
     var holds: [Int: SlotHold]?
     var entries: [MapEntries] = []
     var isLast = false
+    /// The offset of the bytes in the last element of ``entries``; nil unless they are a piece of a ``LargePart``.
+    var pieceStart: Int?
     /// The receipt that the target sends back. Nil in the moves of version 0.1.0.
     var receipt: PartReceipt?
     /// The source's ``KeyChangeLog/Counters/forgotten``.
@@ -107,6 +114,8 @@ struct PartReceipt: Codable, Sendable {
     let entryCounts: [String: Int]
     let isLast: Bool
     let nextSlots: Range<Int>?
+    /// Nil unless the part is a piece, and not the last piece.
+    var nextPiece: LargePart.Offset?
 }
 
 /// A message to a shard, from another shard or from the map. The outbox delivers the messages of one sender once, and in order.
@@ -121,6 +130,11 @@ struct ShardMessage: Codable, Sendable {
         case back(Loan)
         /// The outcome of a ticket, with a loan that takes the same way.
         case outcome(ticket: Int64, EncodedOutcome, Loan?)
+        case prepare(PrepareRequest)
+        /// Answers a `prepare` for a number of slots, with their reports if they are locked now.
+        case prepared(ticket: Int64, slots: Int, SlotBytes)
+        /// Unlocks some slots, which run their parts or the given replacements.
+        case commit(slots: [Int], SlotBytes)
         case part(MovePart)
         /// Confirms a part that has no ``MovePart/receipt``.
         case receipt
@@ -202,6 +216,10 @@ enum ShardMethod: String, CaseIterable {
     case receive = "lockstep.receive(_:)"
     /// Runs an ``OrderedQuery`` as an update.
     case read = "lockstep.read(_:)"
+    /// Answers a ``ReadStep``.
+    case readStep = "lockstep.readStep(_:)"
+    /// Stands for the rule of a ``SplitCall`` in its transaction. It is never called.
+    case decide = "lockstep.decide(_:)"
     /// Ends the pause of a move in an epoch.
     case resume = "lockstep.resume(_:)"
     /// Takes the messages that have waited for a higher level.
@@ -245,10 +263,12 @@ enum ShardMethod: String, CaseIterable {
 
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
-    var isQuery: Bool { [.outcomes, .ask, .checkMove, .changes, .news, .actorKeys, .actorCount].contains(self) }
+    var isQuery: Bool {
+        [.outcomes, .ask, .readStep, .checkMove, .changes, .news, .actorKeys, .actorCount].contains(self)
+    }
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.
-    var mayBeNested: Bool { isQuery && self != .ask }
+    var mayBeNested: Bool { isQuery && self != .ask && self != .readStep }
 
     /// The error for a caller that may not use the method.
     var refusal: LockstepError {

@@ -4,6 +4,8 @@ package struct ShardTuning: Sendable {
     package var partEntries = 64
     /// The most slots that a shard gives up at once. The calls for these slots wait until their last part has arrived.
     package var partSlots = 256
+    /// The most bytes of one map in a message of a move. A larger entry travels in pieces.
+    package var pieceBytes = 4 << 20
     /// Makes one in this many parts meet an entry that cannot move.
     package var obstaclesOneIn: UInt64?
     package var injectedBug: ShardBug?

@@ -52,7 +52,7 @@ extension ShardUpdate {
     }
 
     /// The slots that this replica proposes to give up next.
-    private var nextSlots: Range<Int>? { shard.state.orders.first?.slots.first.map(firstChunk(of:)) }
+    var nextSlots: Range<Int>? { shard.state.orders.first?.slots.first.map(firstChunk(of:)) }
 
     /// Returns false for an order of version 0.1.0, whose source has removed the entries of a part when it sent the part.
     private func usesReceipts(_ order: MoveOrder) -> Bool { order.checksEntries == true && injectedBug != .ownParts }
@@ -61,6 +61,7 @@ extension ShardUpdate {
     func follow(_ receipt: PartReceipt) throws {
         guard !shard.state.orders.isEmpty else { return }
         shard.state.orders[0].nextSlots = receipt.nextSlots
+        shard.state.orders[0].nextPiece = receipt.nextPiece
         if let leaving = shard.state.leaving {
             var removal = KeyedMapVisit(.remove, slots: [leaving])
             if receipt.isLast {
@@ -113,13 +114,20 @@ extension ShardUpdate {
 
     private func addEntries(to part: inout MovePart, of order: MoveOrder) throws {
         shard.state.leaving = part.slots
+        part.forgottenChange = shard.work.changes.counters.forgotten
+        if let large = shard.largePart.take(), order.nextPiece != nil, large.level == system.context.level {
+            return addPiece(of: large, from: order.nextPiece, to: &part)
+        }
         var work = KeyedMapVisit(usesReceipts(order) ? .copy : .take, slots: [part.slots])
         work.entriesLeft = shard.tuning.partEntries
         work.bytesLeft = Self.partBytes
+        work.limitsEntryBytes = !usesReceipts(order)
         work = visit(work)
         part.entries = try outgoing(work.copied)
+        if usesReceipts(order), let large = largePart(of: part.entries, counts: work.copiedCounts) {
+            return addPiece(of: large, from: order.nextPiece, to: &part)
+        }
         part.isLast = work.isComplete
-        part.forgottenChange = shard.work.changes.counters.forgotten
         if usesReceipts(order) {
             let counts = Dictionary(zip(part.entries.map(\.name), work.copiedCounts), uniquingKeysWith: +)
             part.receipt = PartReceipt(entryCounts: counts, isLast: part.isLast, nextSlots: nextSlots)
@@ -171,12 +179,13 @@ extension ShardUpdate {
                 for slot in part.slots { shard.state.holds[slot, default: SlotHold()].isArriving = true }
             }
         }
-        visit(KeyedMapVisit(.count, adding: part.entries))
+        visit(KeyedMapVisit(.count, adding: wholeEntries(of: part, from: source)))
         shard.work.changes.noteForgotten(upTo: part.forgottenChange ?? 0)
         guard part.isLast, !shard.state.holds.isEmpty else { return }
         let held = part.slots.filter { shard.state.holds[$0] != nil }
         for slot in held { shard.state.holds[slot]?.isArriving = false }
         for slot in held { if let loan = shard.state.holds[slot]?.returned.take() { try takeBack(loan) } }
+        for slot in held where shard.state.holds[slot]?.part?.isDecided == true { try commit([slot], replacing: [:]) }
         try drain(Deque(held))
     }
 }

@@ -39,10 +39,10 @@ extension ShardUpdate {
 
     // MARK: - The levels of messages
 
-    /// Returns the level that a group needs to take a message that this shard sends now.
-    func level(of message: ShardMessage) -> Int {
+    /// Returns the level that a group needs to take a message with some entries that this shard sends now.
+    func level(of entries: [MapEntries]) -> Int {
         guard injectedBug != .newFormEarly else { return system.context.level }
-        return message.entries.reduce(system.context.level) { max($0, shard.keyedMaps.level(of: $1)) }
+        return entries.reduce(system.context.level) { max($0, shard.keyedMaps.level(of: $1)) }
     }
 
     /// Takes a message, or keeps it until this group has the message's level. The levels of the shards need not rise at the same moment.

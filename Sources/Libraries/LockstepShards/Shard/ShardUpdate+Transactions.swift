@@ -5,7 +5,7 @@ extension ShardUpdate {
     /// The most calls that wait for one slot before tasks are refused. The queue is replicated state, so it needs a bound.
     private static let queueMax = 1 << 16
     /// The most bytes that a call borrows. It is no setting, because all replicas must decide alike.
-    private static let loanBytesMax = 256 << 20
+    static let loanBytesMax = 256 << 20
 
     /// Takes an update that cannot run now, and returns the answer to its caller.
     ///
@@ -32,6 +32,10 @@ extension ShardUpdate {
             ticket = max(shard.state.lastTicket + 1, system.context.now.nanoseconds)
             shard.state.lastTicket = ticket
             caller = .ticket(shard: index, number: ticket)
+            if shard.state.epoch > 0, Slot.of(digest: keys.last ?? 0) != slot, let parts = try split(call) {
+                try begin(parts, ticket: ticket)
+                return .postponed(ticket: ticket)
+            }
         }
         let isReversed = injectedBug == .anyOrder && system.context.version.isMultiple(of: 2)
         var transaction = CrossShardTransaction(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
@@ -83,14 +87,12 @@ extension ShardUpdate {
         _ transaction: consuming CrossShardTransaction, hasTurnAt turn: Int?, _ released: inout Deque<Int>
     ) throws {
         func isFree(_ key: UInt64) -> Bool { Slot.of(digest: key) == turn || shard.isFree(Slot.of(digest: key)) }
+        if let split = transaction.split.take() { return try advance(transaction, split, whileFree: isFree, &released) }
         let home = transaction.home ?? index
         while home != index || !transaction.keys.allSatisfy(isFree) {
             guard !transaction.keys.isEmpty else { return try send(.visit(transaction), to: home) }
             let slot = Slot.of(digest: transaction.keys[0])
-            guard isFree(transaction.keys[0]) else {
-                guard shard.owns(slot) else { return try send(.visit(transaction), to: shard.state.pointers[slot]) }
-                return shard.state.holds[slot, default: SlotHold()].queue.append(transaction)
-            }
+            guard isFree(transaction.keys[0]) else { return try waitOrTravel(transaction) }
             let keys = Array(transaction.keys.prefix { Slot.of(digest: $0) == slot })
             let copy = extractForTravel(.copy, keys)
             if let error = copy.failure {
@@ -98,7 +100,7 @@ extension ShardUpdate {
             }
             transaction.borrowedBytes.value += copy.copied.reduce(0) { $0 + $1.bytes.count }
             guard transaction.borrowedBytes.value <= Self.loanBytesMax else {
-                return try finish(transaction, with: Self.tooLarge, &released)
+                return try finish(transaction, with: EncodedOutcome(.failure(Self.tooLarge)), &released)
             }
             shard.state.holds[slot, default: SlotHold()].isLent = true
             transaction.keys.removeFirst(keys.count)
@@ -106,6 +108,13 @@ extension ShardUpdate {
         }
         let outcome = run(&transaction)
         try finish(transaction, with: outcome, &released)
+    }
+
+    /// Queues a transaction at its next slot, or sends the transaction after that slot.
+    func waitOrTravel(_ transaction: CrossShardTransaction) throws {
+        let slot = Slot.of(digest: transaction.keys[0])
+        guard shard.owns(slot) else { return try send(.visit(transaction), to: shard.state.pointers[slot]) }
+        shard.state.holds[slot, default: SlotHold()].queue.append(transaction)
     }
 
     /// Copies or takes the entries of some keys, in the form in which they travel.
@@ -179,7 +188,7 @@ extension ShardUpdate {
     }
 
     /// Sends a transaction's loans back to their slots, and its outcome to its caller.
-    private func finish(
+    func finish(
         _ transaction: CrossShardTransaction, with outcome: EncodedOutcome, _ released: inout Deque<Int>
     ) throws {
         var loans = transaction.borrowed[...]
@@ -229,10 +238,10 @@ extension ShardUpdate {
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
     }
 
-    private static var tooLarge: EncodedOutcome {
+    static var tooLarge: LockstepError {
         let message =
             "The method did not run, because it would borrow more than \(loanBytesMax) bytes from shards. Name fewer keys."
-        return EncodedOutcome(.failure(LockstepError(.messageTooLarge, message)))
+        return LockstepError(.messageTooLarge, message)
     }
 
     private static var notDecoded: EncodedOutcome {

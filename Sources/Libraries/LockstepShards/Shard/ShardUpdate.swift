@@ -22,6 +22,11 @@ struct ShardUpdate {
     @discardableResult
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
         upgradeAdditions(of: &work)
+        if work.isOfLoan, work.work != .copy {
+            for keys in work.chosen { shard.scope.noteWrite(of: keys.lowerBound) }
+        } else if !work.additions.isEmpty || work.work == .remove || work.work == .take {
+            shard.scope.writes = nil
+        }
         visitMaps(&work)
         shard.work.join(&work, isBorrowed: !shard.borrowed.isEmpty, injectedBug: injectedBug)
         for entries in work.unreadable {
@@ -69,6 +74,8 @@ struct ShardUpdate {
         case .outcomes: return try WireWriter.bytes(of: knownOutcomes(of: WireReader.value(in: argument)))
         case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
+        case .readStep: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ReadStep))
+        case .decide: throw method.refusal
         case .wake: try wake()
         case .sweep: try beginInquiries()
         case .inquire: try confirm(WireReader.value(in: argument))
@@ -87,7 +94,7 @@ struct ShardUpdate {
     func send(_ content: ShardMessage.Content, to target: Int) throws {
         let sequence = shard.state.sent[target, default: 0] + 1
         var message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
-        message.level = level(of: message)
+        message.level = level(of: message.entries)
         message.keysOwnWork = shard.state.keysOwnWork
         try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
         shard.state.sent[target] = sequence
@@ -136,6 +143,9 @@ struct ShardUpdate {
         case .outcome(let ticket, let outcome, let loan):
             keep(outcome, of: ticket)
             if let loan { try takeBack(loan) }
+        case .prepare(let request): try prepare(request)
+        case .prepared(let ticket, let count, let reports): try notePrepared(ticket, slots: count, reports)
+        case .commit(let slots, let replacements): try commit(slots, replacing: replacements)
         case .part(let part): try take(part, from: message.from)
         case .receipt: try noteReceipt()
         case .received(let receipt): try follow(receipt)
