@@ -22,18 +22,19 @@ final class Server {
     /// The open connections, by their numbers.
     private(set) var sessions: [Int: Session] = [:]
     private(set) var connectionCount = 0
-    var commandCount = 0
+    @exclusivity(unchecked) var commandCount = 0
     /// The values that `CONFIG SET` has given to parameters without an effect.
     var tuning: [String: String] = [:]
     /// The time until which `CLIENT PAUSE` holds the commands for keys; with `holdsReads` also those that only read.
     var pause: (end: NIODeadline, holdsReads: Bool)?
+    var isPaused: Bool { pause.map { .now() < $0.end } ?? false }
     private var bufferedBytes = 0
     private let bufferBytesMax: Int
     private var housekeeping: Task<Void, Never>?
 
     init(_ namespace: Namespace, on node: Node, _ configuration: PortConfiguration) async throws {
         self.configuration = configuration
-        dispatcher = Dispatcher(CommandRunner(namespace), on: node)
+        dispatcher = try Dispatcher(CommandRunner(namespace), on: node)
         self.node = node
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
         bufferBytesMax = await configuration.bufferLimit(on: node)
@@ -89,7 +90,7 @@ final class Server {
     }
 
     func accept(_ channel: any Channel) throws {
-        let connection = Connection(channel) { self.noteBuffered($0) }
+        let connection = Connection(channel, of: configuration) { self.noteBuffered($0) }
         try channel.pipeline.syncOperations.addHandler(connection)
         guard sessions.count < configuration.connectionsMax else {
             connection.reply.error(CommandError("max number of clients reached"))
@@ -99,12 +100,10 @@ final class Server {
         connectionCount += 1
         let session = Session(id: connectionCount, connection, self)
         sessions[session.id] = session
-        // On the loop's thread, sessions resume in the order in which they are woken.
-        RedisLoop.start {
-            await session.run()
-            self.sessions[session.id] = nil
-        }
+        session.begin()
     }
+
+    func remove(_ session: Session) { sessions[session.id] = nil }
 
     private func noteBuffered(_ change: Int) {
         bufferedBytes += change

@@ -63,12 +63,13 @@ func withdrawing<Result: Sendable>(
 final class Batcher<Input: Sendable, Output: Sendable> {
     /// Returns an output for each input.
     typealias Send = @RedisLoop ([Input], [Caller]) async throws -> [Output]
+    typealias Completion = @RedisLoop (Result<Output, any Error>) -> Void
 
     private struct Entry {
         let input: Input
         let bytes: Int
         let caller: Caller
-        let continuation: UnsafeContinuation<Output, any Error>
+        let completion: Completion
     }
 
     private let send: Send
@@ -91,10 +92,15 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     /// Returns the output for an input. Throws `CancellationError` if the input was not sent because a caller has given up.
     func submit(_ input: Input, bytes: Int, for caller: Caller) async throws -> Output {
-        startSender()
-        return try await withUnsafeThrowingContinuation {
-            waiting.append(Entry(input: input, bytes: bytes, caller: caller, continuation: $0))
+        try await withUnsafeThrowingContinuation { task in
+            submit(input, bytes: bytes, for: caller) { task.resume(with: $0) }
         }
+    }
+
+    /// Does the same without a task. `completion` runs after this function has returned.
+    func submit(_ input: Input, bytes: Int, for caller: Caller, completion: @escaping Completion) {
+        waiting.append(Entry(input: input, bytes: bytes, caller: caller, completion: completion))
+        startSender()
     }
 
     private func startSender() {
@@ -110,9 +116,9 @@ final class Batcher<Input: Sendable, Output: Sendable> {
             if !waiting.isEmpty { startSender() }
             do {
                 let outputs = try await send(batch.map(\.input), batch.map(\.caller))
-                for (entry, output) in zip(batch, outputs) { entry.continuation.resume(returning: output) }
+                for (entry, output) in zip(batch, outputs) { entry.completion(.success(output)) }
             } catch {
-                for entry in batch { entry.continuation.resume(throwing: error) }
+                for entry in batch { entry.completion(.failure(error)) }
             }
         }
         senders -= 1
@@ -124,7 +130,7 @@ final class Batcher<Input: Sendable, Output: Sendable> {
         while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= batchBytes {
             waiting.removeFirst()
             guard !entry.caller.hasGivenUp else {
-                entry.continuation.resume(throwing: CancellationError())
+                entry.completion(.failure(CancellationError()))
                 continue
             }
             batch.append(entry)

@@ -19,6 +19,8 @@ final class Dispatcher {
     private static let refreshInterval = Duration.milliseconds(50)
     /// The size that a request has beside its commands and scripts, roughly.
     private static let requestOverheadBytes = 64
+    /// The number of writing clients from which they share their syncs with each other.
+    private static let manyWriters = 4
 
     /// The batches for one shard.
     private struct Lanes {
@@ -28,6 +30,9 @@ final class Dispatcher {
 
     let runner: CommandRunner
     private let node: Node
+    private let reader: LocalReader
+    /// The number of requests that are in updates without a response.
+    private var writerCount = 0
     /// The shard of each slot; empty while shard 0 has all slots.
     @exclusivity(unchecked) private var owners: [Int16] = []
     /// The shards that have slots.
@@ -37,7 +42,8 @@ final class Dispatcher {
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
 
-    init(_ runner: CommandRunner, on node: Node) {
+    init(_ runner: CommandRunner, on node: Node) throws {
+        reader = try LocalReader()
         self.runner = runner
         self.node = node
     }
@@ -57,12 +63,17 @@ final class Dispatcher {
 
     var hasSeveralShards: Bool { !owners.isEmpty }
 
+    /// True if a pipeline should run as one transaction of its shards. Many such transactions would wait for each other's slots.
+    var hasFewWriters: Bool { writerCount < Self.manyWriters }
+
     /// Learns which shard has which slots.
     func learnLayout() async {
         // An outdated layout only costs hops, so a failure is no error.
         guard let layout = try? await runner.layout else { return }
         owners = layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
         activeShards = Set(layout.map(\.shard))
+        // The reader learns of a shard this way. After a failure its reads are queries until the next attempt.
+        for index in activeShards where shards[index] == nil { _ = try? await shard(index) }
     }
 
     /// Learns the layout in the background, at most once in ``refreshInterval``.
@@ -87,6 +98,7 @@ final class Dispatcher {
         if let shard = shards[index] { return shard }
         let shard = try await runner.shard(index)
         shards[index] = shard
+        reader.add(shard, at: index)
         return shard
     }
 
@@ -100,16 +112,42 @@ final class Dispatcher {
         }
     }
 
+    /// Answers the first of some reads from this node's replicas, and returns their number.
+    func answerLocally(_ reads: [(command: Command, words: [ByteString])], in database: Int, to reply: inout Reply)
+        -> Int
+    {
+        reader.answer(reads, in: database, owners: owners, to: &reply)
+    }
+
+    /// Makes one attempt to run a request as an update. Returns false, and does nothing, before the first call of the shard.
+    func beginUpdate(
+        _ request: Request, in shard: Int, for caller: Caller,
+        completion: @escaping Batcher<Request, Response>.Completion
+    ) -> Bool {
+        lanes[shard]?.updates.submit(request, bytes: Self.size(of: request), for: caller, completion: completion) != nil
+    }
+
+    private static func size(of request: Request) -> Int {
+        request.commands.byteCount + requestOverheadBytes + (request.scripts?.byteCount ?? 0)
+    }
+
     /// Sends a request, and holds it while the cluster cannot take it.
-    func send(_ request: Request, by route: Route, asUpdate: Bool, for caller: Caller) async throws -> Response {
-        try await caller.hold(isRepeatable: !asUpdate) {
+    ///
+    /// - Parameter earlier: The result of ``beginUpdate(_:in:for:completion:)``, which counts as the first attempt.
+    func send(
+        _ request: Request, by route: Route, asUpdate: Bool, for caller: Caller,
+        after earlier: Result<Response, any Error>? = nil
+    ) async throws -> Response {
+        var earlier = earlier
+        return try await caller.hold(isRepeatable: !asUpdate) {
+            if let result = earlier.take() { return try result.get() }
             switch route {
             case .shard(let index):
                 let lanes = if let lanes = lanes[index] { lanes } else { try await openLanes(to: index) }
-                let bytes = request.commands.byteCount + Self.requestOverheadBytes + (request.scripts?.byteCount ?? 0)
+                let bytes = Self.size(of: request)
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
-                return try await update { [runner] isAtLimit in
+                return try await update(of: 1) { [runner] isAtLimit in
                     try await withdrawing(for: [caller]) {
                         try await runner.run(request, with: keys, isAtMemoryLimit: isAtLimit)
                     }
@@ -128,7 +166,7 @@ final class Dispatcher {
         // One batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
             [unowned self] requests, callers in
-            try await update { isAtLimit in
+            try await update(of: requests.count) { isAtLimit in
                 // The wait for the result must outlast a cancellation, because the other callers need it.
                 try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }
                     .value
@@ -146,10 +184,13 @@ final class Dispatcher {
     }
 
     /// Makes an update. If the node is at its memory limit, makes the update again in the form that refuses only growth.
-    private func update(_ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response]) async throws
+    private func update(of requestCount: Int, _ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response])
+        async throws
         -> [Response]
     {
         try checkContact()
+        writerCount += requestCount
+        defer { writerCount -= requestCount }
         return try await runner.withPreparedShards {
             do {
                 return try await call(false)

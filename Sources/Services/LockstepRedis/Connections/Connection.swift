@@ -36,50 +36,69 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     @exclusivity(unchecked) private(set) var isStopping = false
     /// Called when ``hasEnded`` becomes true.
     var onEnd: (() -> Void)?
+    /// Called when ``nextInput()`` may have another result than ``Input/nothingYet``.
+    @exclusivity(unchecked) var onInput: (() -> Void)?
     @exclusivity(unchecked) private(set) var unsentBytes = 0
     @exclusivity(unchecked) private(set) var bufferedBytes = 0
 
     private let noteBuffered: (_ change: Int) -> Void
     private let progress = Signal()
+    private let socket: PlainSocket?
     @exclusivity(unchecked) private var input = ByteBuffer()
     /// Commands that were parsed, and have not run.
     @exclusivity(unchecked) private var parsed: Deque<[ByteString]> = []
     @exclusivity(unchecked) private var protocolError: CommandError?
-    private var isClosed = false
+    @exclusivity(unchecked) private var isClosed = false
     /// True while the session waits for input, so that the connection reads even beyond ``inputBytesMax``.
-    private var needsInput = true
-    private var lastInput = NIODeadline.now()
+    @exclusivity(unchecked) private var needsInput = true
+    @exclusivity(unchecked) private(set) var lastInput = NIODeadline.now()
     /// True if the client has ended long after its last input.
     private var hasEndedLate = false
     private var postponedRead: ChannelHandlerContext?
 
-    init(_ channel: any Channel, noteBuffered: @escaping (_ change: Int) -> Void) {
+    init(_ channel: any Channel, of port: PortConfiguration, noteBuffered: @escaping (_ change: Int) -> Void) {
         self.channel = channel
+        socket = PlainSocket(channel, of: port)
         self.noteBuffered = noteBuffered
     }
 
     // MARK: - Commands
 
-    /// Waits for the next command; nil when there will be none.
-    func nextCommand() async -> [ByteString]? {
-        while !isClosed, !isStopping {
-            if unsentBytes < Self.outputBytesMax {
-                if let command = availableCommand() { return command }
-                guard protocolError == nil, !hasEnded else { break }
-                needsInput = true
-            }
-            flush()
-            resumeReading()
-            await progress.wait()
+    enum Input {
+        case command([ByteString])
+        case nothingYet
+        /// No further command will come.
+        case end
+    }
+
+    /// Returns the next command. If there is none yet, it sends the replies so far.
+    func nextInput() -> Input {
+        let hasRoom = unsentBytes < Self.outputBytesMax
+        let isOpen = !isClosed && !isStopping
+        if isOpen, hasRoom, let command = availableCommand() { return .command(command) }
+        let isExhausted = hasRoom && (protocolError != nil || hasEnded)
+        guard isOpen, !isExhausted else {
+            if let protocolError { reply.error(protocolError) }
+            return .end
         }
-        if let protocolError { reply.error(protocolError) }
-        return nil
+        if hasRoom { needsInput = true }
+        flush()
+        resumeReading()
+        return .nothingYet
+    }
+
+    /// Tells the session of a change, but not at once: the session itself may have caused it.
+    private func noteProgress() {
+        progress.send()
+        RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { self.onInput?() } }
     }
 
     /// Returns the next command if it has arrived.
     func availableCommand() -> [ByteString]? {
         if let command = parsed.popFirst() { return command }
         guard protocolError == nil else { return nil }
+        // SwiftNIO reads into the same memory again unless this connection still has it.
+        defer { if input.readableBytes == 0, input.capacity > 0 { input = ByteBuffer() } }
         do {
             return try parser.next(from: &input)
         } catch {
@@ -125,9 +144,11 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Sends bytes ahead of ``reply``.
     func send(_ bytes: [UInt8]) {
         guard !bytes.isEmpty, !isClosed else { return }
-        let count = bytes.count
+        let rest = bytes.dropFirst(unsentBytes == 0 ? socket?.write(bytes) ?? 0 : 0)
+        let count = rest.count
+        guard count > 0 else { return }
         unsentBytes += count
-        channel.writeAndFlush(channel.allocator.buffer(bytes: bytes)).whenComplete { _ in
+        channel.writeAndFlush(channel.allocator.buffer(bytes: rest)).whenComplete { _ in
             RedisLoop.assumeIsolated { self.noteSent(count) }
         }
         account()
@@ -137,7 +158,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         let wasWaiting = unsentBytes >= Self.outputBytesMax || hasEnded
         unsentBytes -= count
         account()
-        if wasWaiting { progress.send() }
+        if wasWaiting { noteProgress() }
     }
 
     /// Sends the last replies, and closes the socket when the client has read them, or after ``finishTimeout``.
@@ -183,7 +204,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         if isClosed || endsAfterLongWait { hasEndedLate = true }
         hasEnded = true
         onEnd.take()?()
-        progress.send()
+        noteProgress()
     }
 
     // MARK: - The socket
@@ -213,8 +234,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         }
         needsInput = false
         lastInput = .now()
+        onInput?()
         account()
-        progress.send()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

@@ -76,7 +76,7 @@ extension Session {
         }
         return """
             id=\(id) addr=\(Self.text(of: connection.channel.remoteAddress)) laddr=\(Self.text(of: connection.channel.localAddress)) \
-            fd=\(id) name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - lastActive).nanoseconds / 1_000_000_000) \
+            fd=\(id) name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - connection.lastInput).nanoseconds / 1_000_000_000) \
             flags=\(flags.isEmpty ? "N" : flags) db=\(database) \(counts.joined(separator: " ")) \
             multi=\(transaction?.commands.count ?? -1) watch=\(watched.count) qbuf=0 qbuf-free=0 argv-mem=0 \
             multi-mem=\(connection.heldBytes) obl=0 oll=0 omem=\(connection.unsentBytes) tot-mem=\(connection.bufferedBytes) events=r \

@@ -6,11 +6,6 @@ import NIOCore
 // The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
 // in different shards.
 extension Session {
-    /// The most commands of a pipeline that travel as one request, so that other clients get their turn.
-    private static let pipelineCommands = 512
-    /// The size after which a request gets no further command of a pipeline.
-    private static let pipelineBytes = 128 << 10
-
     func request(_ commands: [[ByteString]]) -> Request {
         Request(commands, database: database, usesRESP3: reply.usesRESP3)
     }
@@ -24,64 +19,52 @@ extension Session {
             }
         }
         let route = server.dispatcher.route(for: command.positions(in: words))
-        let (commands, flags) = pipeline(beginningWith: command, words, route)
-        await answering(commands.count) {
-            let response = try await perform(request(commands), by: route, flags: flags).response
-            connection.putBack(commands[response.count...])
-            server.commandCount += response.count - 1
-            noteWatched(response.watched ?? [])
-            reply.bytes += response.replies
-        }
+        if command.name == "watch", case .keys = route { return try await watchEach(words.dropFirst()) }
+        let response = try await perform(request([words]), by: route, flags: command.flags).response
+        noteWatched(response.watched ?? [])
+        reply.bytes += response.replies
     }
 
-    /// Returns a command with those that have arrived after it and can run in the same call, and the flags of all of them.
-    private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> (
-        [[ByteString]], Command.Flags
-    ) {
-        var commands = [words]
-        var flags = first.flags
-        var bytes = words.byteCount
-        guard case .shard(let shard) = route, !connection.isMuted else { return (commands, flags) }
-        while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
-            bytes += next.byteCount
-            // A malformed command is put back, and gets its error in its turn.
-            guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.joinsPipelines,
-                case .shard(shard) = server.dispatcher.route(for: command.positions(in: next))
-            else {
-                connection.putBack(CollectionOfOne(next))
-                break
-            }
-            commands.append(next)
-            flags.formUnion(command.flags)
+    /// Watches keys of several shards. Their versions need not be of one moment, because `EXEC` compares each of them.
+    private func watchEach(_ keys: ArraySlice<ByteString>) async throws {
+        for key in keys {
+            let route = server.dispatcher.route(for: [key.keyPosition])
+            noteWatched(try await perform(request([["watch", key]]), by: route, asUpdate: false).watched ?? [])
         }
-        return (commands, flags)
+        reply.ok()
     }
 
     /// Performs a request whose commands have some flags, and returns the number of receivers on each channel on which they have published.
-    func perform(_ request: Request, by route: Dispatcher.Route, flags: Command.Flags) async throws -> (
-        response: Response, receivers: [Topic: Int]
-    ) {
+    func perform(_ request: Request, by route: Dispatcher.Route, flags: Command.Flags, after attempt: Attempt? = nil)
+        async throws -> (
+            response: Response, receivers: [Topic: Int]
+        )
+    {
         var request = request
         let receipt = flags.contains(.publishes) ? server.broadcaster.newReceipt() : nil
         defer { receipt.map(server.broadcaster.discard) }
         request.publisher = receipt?.publisher
-        let response = try await perform(request, by: route, asUpdate: flags.contains(.write))
+        let response = try await perform(request, by: route, asUpdate: flags.contains(.write), after: attempt)
         return (response, response.hasPublished == true ? await receipt?.wait() ?? [:] : [:])
     }
 
     /// Sends a request until at least one of its commands has run or blocks, and passes on the notices of the response.
-    func perform(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool) async throws -> Response {
+    /// A pipeline whose keys have moved comes back without a command that has run.
+    func perform(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool, after attempt: Attempt? = nil)
+        async throws -> Response
+    {
         var request = request
         var route = route
         var asUpdate = asUpdate
-        let caller = Caller(connection: connection)
+        var earlier = attempt?.result
+        let caller = attempt?.caller ?? Caller(connection: connection)
         if !subscriber.holdsMessages { connection.flush() }
-        while let pause = server.pause, .now() < pause.end, asUpdate || pause.holdsReads {
+        while attempt == nil, server.isPaused, asUpdate || server.pause?.holdsReads == true {
             try await Task.sleep(for: .milliseconds(10))
             if caller.hasGivenUp || connection.isStopping { throw CancellationError() }
         }
         while true {
-            let response = try await send(request, by: route, asUpdate: asUpdate, for: caller)
+            let response = try await send(request, by: route, asUpdate: asUpdate, for: caller, after: earlier.take())
             guard response.count == 0 else { return response }
             switch response.stop {
             case .blocked: return response
@@ -91,7 +74,7 @@ extension Session {
                 asUpdate = true
             case .elsewhere:
                 server.dispatcher.refreshLayout()
-                if request.watched == nil { request.commands = CommandList(Array(request.commands.prefix(1))) }
+                if request.watched == nil, Array(request.commands.prefix(2)).count > 1 { return response }
                 route = .keys(positions(of: request))
             // A query that names its keys waits for their pending writes, and holds up no other client.
             case nil: if !asUpdate { route = .keys(positions(of: request)) }
@@ -100,12 +83,16 @@ extension Session {
         }
     }
 
-    private func send(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool, for caller: Caller) async throws
+    private func send(
+        _ request: Request, by route: Dispatcher.Route, asUpdate: Bool, for caller: Caller,
+        after earlier: Result<Response, any Error>?
+    ) async throws
         -> Response
     {
         let response: Response
         do {
-            response = try await server.dispatcher.send(request, by: route, asUpdate: asUpdate, for: caller)
+            response = try await server.dispatcher.send(
+                request, by: route, asUpdate: asUpdate, for: caller, after: earlier)
         } catch let error as LockstepError where error.code == .outcomeUnknown {
             server.broadcaster.postInBackground([.wakeAll])
             throw error

@@ -32,7 +32,7 @@ extension Session {
         connection.heldBytes = 0
     }
 
-    /// Runs the commands of shards as one update, and then the commands of this node, such as `INFO`.
+    /// Runs the commands of shards as one call, and then the commands of this node, such as `INFO`.
     func execute() async throws {
         guard let transaction else { throw CommandError("EXEC without MULTI") }
         let runsInShard = { (command: Command) in
@@ -40,6 +40,7 @@ extension Session {
         }
         var request = request(transaction.commands.filter { runsInShard($0.command) }.map(\.words))
         request.watched = watched
+        let onlyReads = watched.isEmpty && transaction.commands.allSatisfy(\.command.isPlainRead)
         endTransaction()
         guard !transaction.isAborted else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
@@ -48,7 +49,7 @@ extension Session {
         defer { subscriber.holdsMessages = false }
         let (response, receivers) = try await perform(
             request, by: server.dispatcher.route(for: positions(of: request)),
-            flags: transaction.commands.reduce(.write) { $0.union($1.command.flags) })
+            flags: transaction.commands.reduce(onlyReads ? [] : .write) { $0.union($1.command.flags) })
         guard let ends = response.ends else { return reply.bytes += response.replies }
         var ranges = zip([0] + ends, ends).map { $0..<$1 }.makeIterator()
         subscriber.holdsMessages = true

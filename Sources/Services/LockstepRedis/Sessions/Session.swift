@@ -13,6 +13,28 @@ final class Session {
         var isAborted = false
     }
 
+    /// Commands that may have to wait, and so run in a task.
+    enum Work {
+        case command([ByteString])
+        case pipeline(Pipeline, Attempt?)
+    }
+
+    private enum Activity {
+        /// The session waits for input, or for the client to read its replies.
+        case idle
+        /// The session takes its next commands, or waits for its next turn.
+        case serving
+        /// The client waits for the reply to a command that has begun.
+        case running
+        case ended
+    }
+
+    /// The time after which a session lets the other clients have their turn.
+    private static let turnTime = TimeAmount.milliseconds(1)
+    /// The pause between two turns. Without one, SwiftNIO would run the next turn before it reads any socket.
+    private static let turnPause = TimeAmount.microseconds(50)
+    /// The size of the replies that are sent although further commands wait.
+    private static let unflushedBytesMax = 1 << 16
     private static let table = CommandTable(Command.all + NodeCommands.all)
 
     let id: Int
@@ -25,7 +47,6 @@ final class Session {
     /// The values of `CLIENT SETNAME` and `CLIENT SETINFO`, by their names in `CLIENT LIST`.
     var labels: [String: String] = [:]
     private(set) var lastCommand: Command?
-    private(set) var lastActive = NIODeadline.now()
     var transaction: Transaction?
     var watched: [WatchedKey] = []
     var waiter: Waiters.Waiter?
@@ -33,7 +54,11 @@ final class Session {
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
     var skipsNextReply = false
-    @exclusivity(unchecked) private var isRunningCommand = false
+    /// The commands of the running read. The array only keeps its memory between two reads.
+    @exclusivity(unchecked) var reads: [(command: Command, words: [ByteString])] = []
+    @exclusivity(unchecked) private var activity = Activity.idle
+    @exclusivity(unchecked) private var turnEnd = NIODeadline.distantPast
+    private var loginAlarm: Scheduled<Void>?
 
     init(id: Int, _ connection: Connection, _ server: Server) {
         self.id = id
@@ -54,30 +79,94 @@ final class Session {
     }
 
     /// Serves the client until it leaves.
-    func run() async {
-        var loginAlarm =
-            isAuthenticated
-            ? nil : RedisLoop.schedule(at: .now() + PortConfiguration.loginTimeout) { self.connection.close() }
-        defer { loginAlarm?.cancel() }
-        while !isLeaving, let words = await connection.nextCommand() {
-            let isSkipped = exchange(&skipsNextReply, with: false)
-            if isSkipped { mute(true) }
-            lastActive = .now()
-            server.commandCount += 1
-            isRunningCommand = true
-            await answering { try await handle(words) }
-            isRunningCommand = false
-            if loginAlarm != nil, isAuthenticated { loginAlarm.take()?.cancel() }
-            if isSkipped { mute(false) }
-            if reply.bytes.count > 1 << 16 { connection.flush() }
+    func begin() {
+        if !isAuthenticated {
+            loginAlarm = RedisLoop.schedule(at: .now() + PortConfiguration.loginTimeout) { self.connection.close() }
         }
-        await unsubscribeFromAll()
-        await connection.finish()
+        connection.onInput = { if self.activity == .idle { self.beginTurn() } }
+    }
+
+    /// Serves the commands that have arrived. No command may be running.
+    func beginTurn() {
+        turnEnd = .now() + Self.turnTime
+        if let work = serveUntilTaskIsNeeded() { start(work) }
+    }
+
+    /// Does some work in a task, and goes on with the next commands.
+    func start(_ first: Work) {
+        activity = .running
+        RedisLoop.start { [self] in
+            var next: Work? = first
+            while let work = next {
+                activity = .running
+                switch work {
+                case .command(let words): await run(words)
+                case .pipeline(let pipeline, let attempt): await run(pipeline, after: attempt)
+                }
+                next = serveUntilTaskIsNeeded()
+            }
+        }
+    }
+
+    /// Serves commands until one of them needs a task. Returns nil if a later event lets the session go on.
+    private func serveUntilTaskIsNeeded() -> Work? {
+        activity = .serving
+        while let words = nextCommandOfTurn() {
+            // A malformed command gets its error in the task.
+            guard isInUsualMode, let command = try? table.command(of: words) else { return .command(words) }
+            lastCommand = command
+            if command.isPlainRead, answerReads(beginningWith: command, words) { continue }
+            guard let pipeline = Pipeline(beginningWith: words, of: self) else { return .command(words) }
+            activity = .running
+            return beginWrites(pipeline) ? nil : .pipeline(pipeline, nil)
+        }
+        return nil
+    }
+
+    /// True if the next commands need no check, and get their replies as the shards write them.
+    private var isInUsualMode: Bool {
+        let hasPlainReplies = !connection.isMuted && !skipsNextReply && subscriber.topics.isEmpty
+        return hasPlainReplies && isAuthenticated && transaction == nil && !server.isPaused
+    }
+
+    /// Returns the next command, or ends the turn.
+    private func nextCommandOfTurn() -> [ByteString]? {
+        if connection.reply.bytes.count > Self.unflushedBytesMax { connection.flush() }
+        switch isLeaving ? .end : connection.nextInput() {
+        case .command(let words) where .now() < turnEnd: return words
+        case .command(let words):
+            connection.putBack(CollectionOfOne(words))
+            _ = RedisLoop.schedule(at: .now() + Self.turnPause) { self.beginTurn() }
+        case .nothingYet: activity = .idle
+        case .end: end()
+        }
+        return nil
+    }
+
+    private func end() {
+        activity = .ended
+        connection.onInput = nil
+        RedisLoop.start { [self] in
+            await unsubscribeFromAll()
+            await connection.finish()
+            loginAlarm.take()?.cancel()
+            server.remove(self)
+        }
+    }
+
+    /// Runs one command of any kind.
+    func run(_ words: [ByteString]) async {
+        let isSkipped = exchange(&skipsNextReply, with: false)
+        if isSkipped { mute(true) }
+        server.commandCount += 1
+        await answering { try await handle(words) }
+        if isAuthenticated { loginAlarm.take()?.cancel() }
+        if isSkipped { mute(false) }
     }
 
     /// Closes the connection without waiting for the outcome of the present command.
     func abandon(because reason: String) {
-        if isRunningCommand {
+        if activity == .running {
             reply.error(
                 CommandError(code: "UNKNOWN", "The command may have run, or may still run, at most once. \(reason)"))
             connection.flush()
@@ -95,10 +184,7 @@ final class Session {
         do {
             try await body()
         } catch {
-            guard let error = error as? CommandError ?? (error as? LockstepError).flatMap(CommandError.init) else {
-                // The client has given up, or the node is leaving. A client that finds its connection closed tries another node.
-                return isLeaving = true
-            }
+            guard let error = CommandError(replyingTo: error) else { return isLeaving = true }
             for _ in 0..<count { reply.error(error) }
         }
     }
@@ -151,8 +237,17 @@ final class Session {
 }
 
 extension CommandError {
+    /// Creates the reply for any error. Returns nil if the client has given up or the node is leaving: a client that finds its connection
+    /// closed tries another node.
+    init?(replyingTo error: any Error) {
+        guard let reply = error as? CommandError ?? (error as? LockstepError).flatMap({ CommandError($0) }) else {
+            return nil
+        }
+        self = reply
+    }
+
     /// Creates the reply for a failure of the cluster; nil if the node is leaving, and so has not run the command.
-    fileprivate init?(_ error: LockstepError) {
+    private init?(_ error: LockstepError) {
         switch error.code {
         case .notMember, .storageFailed: return nil
         case .outcomeUnknown:

@@ -86,6 +86,19 @@ package final class Command: Sendable {
     /// True if the command uses no state but that of ``keys(in:)``.
     var declaresAllKeys: Bool { flags.isDisjoint(with: [.allKeys, .undeclaredKeys]) }
 
+    /// True if the command needs only the entries of its keys, and leaves nothing but its reply and its changes of them.
+    package var usesOnlyItsEntries: Bool { declaresAllKeys && !flags.contains(.noScript) }
+
+    /// True if the node of the client can run the command on copies of its entries.
+    package var isPlainRead: Bool { usesOnlyItsEntries && !flags.contains(.write) && joinsPipelines }
+
+    /// Returns the database that the command selects; nil unless the command is a valid `SELECT`.
+    package func selectedDatabase(in words: [ByteString]) -> Int? {
+        var arguments = Arguments(words)
+        // The command gets its error when it runs.
+        return name == "select" ? try? arguments.database() : nil
+    }
+
     /// Throws unless the command has a number of words that it can have, and a subcommand that it knows.
     package func checkArity(of words: [ByteString]) throws(CommandError) {
         func fits(_ arity: Int) -> Bool { arity < 0 ? words.count >= -arity : words.count == arity }
@@ -109,6 +122,12 @@ package final class Command: Sendable {
             return (hasDestination ? [arguments[1]] : []) + counted
         case .found(let find): return find(arguments)
         }
+    }
+
+    /// Returns whether all of ``keys(in:)`` meet a condition. The usual single key needs no array.
+    func allKeys(in arguments: [ByteString], satisfy condition: (ByteString) -> Bool) -> Bool {
+        if case .range(1, 1, _) = keys, arguments.count > 1 { return condition(arguments[1]) }
+        return keys(in: arguments).allSatisfy(condition)
     }
 
     /// Returns the keys for which a blocking command waits. A command that moves an element does not wait for its destination.

@@ -6,6 +6,8 @@ package struct CommandError: Error, Equatable {
     /// transaction or script is undone.
     private(set) var isLimit = false
 
+    init(text: String) { self.text = text }
+
     package init(code: String = "ERR", _ message: String) { text = "\(code) \(message)" }
 
     /// Returns an error for which ``isLimit`` is true.
@@ -37,6 +39,11 @@ package struct CommandError: Error, Equatable {
 
     package static func arity(of command: String) -> CommandError {
         CommandError("wrong number of arguments for '\(command)' command")
+    }
+
+    /// Returns the reply of `EXEC` for a transaction that has met a limit.
+    static func discarded(because error: CommandError) -> CommandError {
+        CommandError(code: "EXECABORT", "Transaction discarded because of: \(error.text)")
     }
 
     static func notLocal(_ key: ByteString) -> CommandError {

@@ -3,29 +3,40 @@ import LockstepShards
 /// Commands, each as its name and its arguments, in one block of bytes. Nested arrays would take longer to encode and to decode than
 /// most commands take to run.
 package struct CommandList: Sendable, Sequence {
+    /// The commands around a transaction in a pipeline.
+    package static let multi: [ByteString] = ["multi"]
+    package static let exec: [ByteString] = ["exec"]
+
     /// For each command the number of its words, and then each word after its length. A number is in groups of seven bits.
     private let packed: ByteString
 
     package init(_ commands: [[ByteString]]) {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(commands.reduce(0) { $1.reduce($0 + 2) { $0 + $1.count + 2 } })
-        func append(_ number: Int) {
-            var rest = number
-            while rest >= 128 {
-                bytes.append(UInt8(truncatingIfNeeded: rest) | 128)
-                rest >>= 7
+        func size(of number: Int) -> Int { (Int.bitWidth - (number | 1).leadingZeroBitCount + 6) / 7 }
+        let total = commands.reduce(0) { $1.reduce($0 + size(of: $1.count)) { $0 + size(of: $1.count) + $1.count } }
+        packed = ByteString(count: total) { bytes in
+            var end = 0
+            func append(_ number: Int) {
+                var rest = number
+                repeat {
+                    bytes[end] = UInt8(rest & 127) | (rest >= 128 ? 128 : 0)
+                    end += 1
+                    rest >>= 7
+                } while rest > 0
             }
-            bytes.append(UInt8(rest))
-        }
-        for words in commands {
-            append(words.count)
-            for word in words {
-                append(word.count)
-                word.withBytes { bytes.append(contentsOf: $0) }
+            for words in commands {
+                append(words.count)
+                for word in words {
+                    append(word.count)
+                    word.withBytes { UnsafeMutableRawBufferPointer(rebasing: bytes[end...]).copyMemory(from: $0) }
+                    end += word.count
+                }
             }
         }
-        packed = ByteString(bytes)
     }
+
+    init(bytes: [UInt8]) { packed = ByteString(bytes) }
+
+    var bytes: [UInt8] { packed.bytes }
 
     package var byteCount: Int { packed.count }
 

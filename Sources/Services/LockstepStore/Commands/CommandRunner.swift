@@ -4,7 +4,9 @@ import LockstepShards
 package struct CommandRunner: Sendable {
     /// One shard, which runs the commands whose keys it has, and stops at the first other command.
     package struct Shard: Sendable {
-        fileprivate let handle: StoreShard.Handle
+        let handle: StoreShard.Handle
+
+        fileprivate init(handle: StoreShard.Handle) { self.handle = handle }
 
         /// The members that have replicas of the shard.
         package var replicas: [ClusterView.Member] { handle.group.members }

@@ -28,7 +28,7 @@ final class Interpreter {
     @exclusivity(unchecked) var response = Response()
     @exclusivity(unchecked) private(set) var request = Request([])
     @exclusivity(unchecked) var table = Interpreter.table
-    @exclusivity(unchecked) private var random = UpdateRandom(seed: 0)
+    @exclusivity(unchecked) var random = UpdateRandom(seed: 0)
     /// Nil only between two calls.
     @exclusivity(unchecked) private(set) var local: LocalKeys!
     @exclusivity(unchecked) private(set) var isAtMemoryLimit = false
@@ -47,8 +47,7 @@ final class Interpreter {
         isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
         defer {
             self.local = nil
-            request = Request([])
-            arguments = Arguments([])
+            isAtMemoryLimit = false
         }
         keys.work = 0
         return requests.map { request in
@@ -58,51 +57,101 @@ final class Interpreter {
     }
 
     private func run(_ request: Request) -> Response {
-        keys.database = request.database
-        reply = Reply(usesRESP3: request.usesRESP3)
-        self.request = request
-        reply.bytes.reserveCapacity(256)
+        begin(request)
         do {
             if !keys.isQuery { for source in request.scripts ?? [] { cache(source) } }
             if let watched = request.watched {
-                try runTransaction(watching: watched)
-            } else {
-                for command in request.commands {
-                    guard keys.work < Self.usualWork, !mustWait(command) else { break }
-                    try checkPresence(for: command)
-                    try run(command)
-                    response.count += 1
+                let commands = Array(request.commands)
+                if try mayBegin(commands, watching: watched) {
+                    response.ends = try runTransaction(commands, watching: watched)
+                    response.count = 1
                 }
+            } else {
+                try runPipeline()
             }
         } catch {
             response.stop = error as? Response.Stop ?? .needsUpdate
         }
+        return endRequest()
+    }
+
+    /// Begins an empty response to a request.
+    func begin(_ request: Request) {
+        keys.database = request.database
+        reply = Reply(usesRESP3: request.usesRESP3)
+        reply.bytes.reserveCapacity(128)
+        response = Response()
+        self.request = request
+    }
+
+    /// Returns the response to the request that has begun last.
+    func endRequest() -> Response {
         for key in exchange(&keys.consequences.awaited, with: []) {
             let value = keys.state.databases[key.database][key.name]?.value
             announce(.changed(key, kind: value?.kind, count: value?.count ?? 0))
         }
+        request.commands = CommandList([])
+        arguments = Arguments([])
         response.replies = exchange(&reply.bytes, with: [])
         return exchange(&response, with: Response())
     }
 
-    private func runTransaction(watching watched: [WatchedKey]) throws {
-        guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
+    private func runPipeline() throws {
+        var commands = request.commands.makeIterator()
+        while keys.work < Self.usualWork, let command = commands.next() {
+            guard command.count == 1, command == CommandList.multi else {
+                if mustWait(command) { return }
+                try checkPresence(for: command)
+                try run(command)
+                response.count += 1
+                continue
+            }
+            var queued: [[ByteString]] = []
+            while let next = commands.next(), next != CommandList.exec { queued.append(next) }
+            guard try mayBegin(queued, watching: []) else { return }
+            let start = reply.bytes.count
+            do {
+                reply.queued(queued.count)
+                _ = try runTransaction(queued, watching: [])
+            } catch {
+                reply.truncate(to: start)
+                throw error
+            }
+            response.count += queued.count + 2
+        }
+    }
+
+    /// Returns false if a transaction of a query has to wait for a pending write. Throws if the transaction cannot run in this call.
+    private func mayBegin(_ commands: [[ByteString]], watching watched: [WatchedKey]) throws -> Bool {
+        guard watched.isEmpty || !keys.isQuery else { throw Keyspace.NeedsUpdate() }
         guard watched.allSatisfy({ local.contains($0.key.keyPosition) }) else { throw Response.Stop.elsewhere }
-        for command in request.commands { try checkPresence(for: command) }
-        response.count = 1
-        if isAtMemoryLimit, request.commands.contains(where: { command(of: $0)?.flags.contains(.grow) == true }) {
-            return discardTransaction(because: .outOfMemory)
+        if commands.contains(where: mustWait) { return false }
+        for command in commands { try checkPresence(for: command) }
+        return true
+    }
+
+    /// Returns the end of each reply; nil if the transaction has not run.
+    private func runTransaction(_ commands: [[ByteString]], watching watched: [WatchedKey]) throws -> [Int]? {
+        if isAtMemoryLimit, commands.contains(where: { command(of: $0)?.flags.contains(.grow) == true }) {
+            reply.error(.discarded(because: .outOfMemory))
+            return nil
         }
         for key in watched {
             guard (0..<Key.databaseCount).contains(key.key.database),
                 try keys.inDatabase(key.key.database, { try keys.watchedVersion(of: key.key.name) }) == key.version
-            else { return reply.nullArray() }
+            else {
+                reply.nullArray()
+                return nil
+            }
         }
         isNested = true
         defer { isNested = false }
         let before = (state: keys.state, consequences: keys.consequences, scripts: scripts, response: response)
+        let start = reply.bytes.count
+        // Outside a pipeline, the node makes the array, and adds the replies of its own commands.
+        if request.watched == nil { reply.array(commands.count) }
         do {
-            response.ends = try request.commands.map { command in
+            return try commands.map { command in
                 try run(command)
                 return reply.bytes.count
             }
@@ -111,13 +160,10 @@ final class Interpreter {
             keys.consequences = before.consequences
             scripts = before.scripts
             response = before.response
-            discardTransaction(because: limit.error)
+            reply.truncate(to: start)
+            reply.error(.discarded(because: limit.error))
+            return nil
         }
-    }
-
-    private func discardTransaction(because error: CommandError) {
-        reply.truncate(to: 0)
-        reply.error(CommandError(code: "EXECABORT", "Transaction discarded because of: \(error.text)"))
     }
 
     /// The error that ends a transaction or a script, and undoes its changes.
@@ -149,13 +195,19 @@ final class Interpreter {
     /// Runs a command, and writes its reply or its error. Throws only to undo a transaction or a script, or to stop the request
     /// before the command has had any effect.
     func run(_ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
+        let command: Command
+        do { command = try table.command(of: words) } catch { return reply.error(error) }
+        try run(command, words, check: check)
+    }
+
+    /// Does the same as ``run(_:check:)`` for a command that was found already.
+    func run(_ command: Command, _ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
         let start = reply.bytes.count
         do {
-            let command = try table.command(of: words)
             try check(command)
             if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }
             if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw CommandError.outOfMemory }
-            let work = keys.work + expectedWork(of: command, words)
+            let work = try keys.work + expectedWork(of: command, words)
             guard work < Self.workMax else { throw CommandError.tooMuchWork }
             keys.work = work
             arguments = Arguments(words)
@@ -174,10 +226,12 @@ final class Interpreter {
     }
 
     /// Returns the work of a command that follows from the sizes of its values.
-    private func expectedWork(of command: Command, _ words: [ByteString]) -> Int {
-        guard command.flags.contains(.linear) else { return command.name == "keys" ? 4 * keys.entries.count : 0 }
-        return command.keys(in: words).reduce(0) { work, key in
-            guard let value = keys.entries[key]?.value else { return work }
+    private func expectedWork(of command: Command, _ words: [ByteString]) throws -> Int {
+        guard command.flags.contains(.linear) else {
+            return command.flags.contains(.allKeys) && command.name == "keys" ? 4 * keys.entries.count : 0
+        }
+        return try command.keys(in: words).reduce(0) { work, key in
+            guard let value = try keys.stored(key)?.value else { return work }
             return work + (value.kind == .string ? value.count / 4 : 16 * value.count)
         }
     }

@@ -23,15 +23,24 @@ package struct Reply: Sendable {
     }
 
     private mutating func line(_ type: Unicode.Scalar, _ number: Int) {
-        bytes.append(UInt8(ascii: type))
-        if number < 0 { bytes.append(UInt8(ascii: "-")) }
-        var power: UInt = 1
-        while number.magnitude / power >= 10 { power *= 10 }
-        while power > 0 {
-            bytes.append(48 + UInt8(number.magnitude / power % 10))
-            power /= 10
+        // The line is built from its end. It has at most a type, a sign, 19 digits and two bytes of its end.
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 24) { line in
+            var start = line.count
+            func prepend(_ byte: UInt8) {
+                start -= 1
+                line[start] = byte
+            }
+            prepend(10)
+            prepend(13)
+            var rest = number.magnitude
+            repeat {
+                prepend(UInt8(ascii: "0") + UInt8(rest % 10))
+                rest /= 10
+            } while rest > 0
+            if number < 0 { prepend(UInt8(ascii: "-")) }
+            prepend(UInt8(ascii: type))
+            bytes.append(contentsOf: UnsafeBufferPointer(rebasing: line[start...]))
         }
-        endLine()
     }
 
     private mutating func endLine() {
@@ -42,6 +51,12 @@ package struct Reply: Sendable {
     package mutating func ok() { ("+OK\r\n" as StaticString).withUTF8Buffer { bytes.append(contentsOf: $0) } }
 
     package mutating func status(_ text: String) { line("+", text) }
+
+    /// Writes the replies to `MULTI`, and to `count` commands after it.
+    mutating func queued(_ count: Int) {
+        ok()
+        for _ in 0..<count { status("QUEUED") }
+    }
 
     package mutating func error(_ error: CommandError) { line("-", error.text) }
 

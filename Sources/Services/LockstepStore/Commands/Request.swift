@@ -1,6 +1,6 @@
 import LockstepShards
 
-/// Consecutive commands of one client, which a shard runs in their order.
+/// Consecutive commands of one client, which a shard runs in their order. They may include whole transactions that watch no key.
 @Wire
 package struct Request: Codable, Sendable {
     package var commands: CommandList
@@ -68,9 +68,17 @@ package struct Response: Codable, Sendable {
         case blocked(arguments: [ByteString], timeout: Int?)
     }
 
+    /// A `PUBLISH` of a pipeline, whose reply the node replaces by the number of receivers.
+    @Wire
+    package struct Publication: Codable, Sendable {
+        package let reply: Range<Int>
+        package let channel: ByteString
+        package let isSharded: Bool
+    }
+
     /// The replies in the Redis protocol.
     package var replies: [UInt8] = []
-    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the commands have taken long, or
+    /// The number of commands that have run, where a request with ``Request/watched`` counts as one. It may be too low without a ``stop``, if the commands have taken long, or
     /// if a query has met a pending write.
     package var count = 0
     package var stop: Stop?
@@ -84,6 +92,7 @@ package struct Response: Codable, Sendable {
     package var notices: [Notice]?
     /// True if the shard has sent messages to the request's publisher.
     package var hasPublished: Bool?
+    package var publications: [Publication]?
     /// The sources of the scripts that the commands have taught a shard other than shard 0.
     package var scripts: [ByteString]?
 }

@@ -31,6 +31,8 @@ final class Keyspace {
     private static let freedInPlaceMax = 4096
 
     @exclusivity(unchecked) var state = State()
+    /// The entries that commands read in place of ``state``; nil in a shard.
+    @exclusivity(unchecked) var fetched: FetchedEntries?
     @exclusivity(unchecked) var consequences = Consequences()
     @exclusivity(unchecked) var settings = Settings()
     /// The database of the keys that the methods take.
@@ -60,7 +62,7 @@ final class Keyspace {
     ///
     /// Only an update removes anything. So a key expires at one position of the order, whatever the clocks of the readers say.
     func entry(_ key: ByteString) throws -> Entry? {
-        guard let entry = state.databases[database][key] else { return nil }
+        guard let entry = try stored(key) else { return nil }
         guard let due = entry.due, due <= now else { return entry }
         guard !isQuery else { throw NeedsUpdate() }
         if !isLive(entry) {
@@ -71,6 +73,11 @@ final class Keyspace {
             }
         }
         return state.databases[database][key]
+    }
+
+    /// Returns the entry of a key, even if it has expired.
+    func stored(_ key: ByteString) throws -> Entry? {
+        if let fetched { try fetched.entry(key) } else { state.databases[database][key] }
     }
 
     func string(_ key: ByteString) throws -> StringValue? {

@@ -4,7 +4,7 @@ import LockstepShards
 //
 // Such a read may see an earlier `lastVersion`. That does no harm, because a read as of a later version is repeated as an update.
 extension StoreShard: LocalKeysUser {
-    private static let methodNames = Dictionary(uniqueKeysWithValues: schema.methods.map { ($0.number, $0.name) })
+    static let methodNames = Dictionary(uniqueKeysWithValues: schema.methods.map { ($0.number, $0.name) })
 
     static func footprint(of call: inout Delivery) throws -> KeyFootprint {
         switch methodNames[call.method] {

@@ -3,7 +3,8 @@
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 ///
 /// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
-@Replicated(level: 2)
+/// From level 3 on, most requests of several shards leave their values in place.
+@Replicated(level: 3)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
@@ -254,6 +255,29 @@ distributed actor StoreShard: ResultAware {
         swap(&scripts, &interpreter.scripts)
     }
 
+    /// Returns the entry of a key for a ``LocalReader``.
+    static func entry(of key: Key, in shard: isolated StoreShard) -> Entry? {
+        switch key.database {
+        case 0: shard.database0[key.name]
+        case 1: shard.database1[key.name]
+        case 2: shard.database2[key.name]
+        case 3: shard.database3[key.name]
+        case 4: shard.database4[key.name]
+        case 5: shard.database5[key.name]
+        case 6: shard.database6[key.name]
+        case 7: shard.database7[key.name]
+        case 8: shard.database8[key.name]
+        case 9: shard.database9[key.name]
+        case 10: shard.database10[key.name]
+        case 11: shard.database11[key.name]
+        case 12: shard.database12[key.name]
+        case 13: shard.database13[key.name]
+        case 14: shard.database14[key.name]
+        case 15: shard.database15[key.name]
+        default: nil
+        }
+    }
+
     // MARK: - Subscriptions
 
     private func send(_ change: KeyChange, from shard: Int) {
@@ -315,6 +339,56 @@ distributed actor StoreShard: ResultAware {
     }
 }
 
+// Requests of several shards. `docs/internals/store.md` says which commands are split.
+extension StoreShard: CallSplitter {
+    func split(_ call: inout Delivery) throws -> SplitCall? {
+        let method = Self.methodNames[call.method]
+        let isQuery = method == "read(_:_:with:)"
+        let isAtMemoryLimit = method == "free(_:with:)"
+        guard context.level >= 3, isQuery || isAtMemoryLimit || method == "run(_:with:)",
+            case let requests = try call.argument() as [Request], requests.count == 1,
+            let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit)
+        else { return nil }
+        guard let settings else { throw SettingsMissing() }
+        var request = requests[0]
+        request.commands = CommandList([])
+        request.watched?.removeAll()
+        let time = isQuery ? max(context.now, (try call.argument() as Reading).time) : context.now
+        let header = SplitRequest.Header(
+            request: request, reading: Reading(at: time), isQuery: isQuery,
+            isNested: request.watched != nil || split.rule.count > 1, settings: settings)
+        return try SplitCall(
+            header: WireWriter.bytes(of: header), rule: WireWriter.bytes(of: split.rule), parts: split.parts)
+    }
+
+    func prepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
+        try withKeyspace(for: WireReader.value(in: header)) { try interpreter.rehearse(parts, $0) }
+    }
+
+    func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision {
+        let header: SplitRequest.Header = try WireReader.value(in: header)
+        var decision = try SplitDecision(reports, header, interpreter)
+        var response = try withKeyspace(for: header) { _ in decision.response(by: try WireReader.value(in: rule)) }
+        if let publisher = header.request.publisher { sendMessages(of: &response, to: publisher) }
+        return try SplitCall.Decision(returning: [response], replacing: decision.replacements)
+    }
+
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
+        let header: SplitRequest.Header = try WireReader.value(in: header)
+        adopt(header.settings)
+        try withKeyspace(for: header) { interpreter.perform(parts, $0) }
+    }
+
+    private func withKeyspace<Result>(for header: SplitRequest.Header, _ body: (SplitRequest.Header) throws -> Result)
+        throws -> Result
+    {
+        interpreter.level = context.level
+        return try withKeyspace(header.isQuery ? header.reading : nil, in: header.request.database) { _, _ in
+            try body(header)
+        }
+    }
+}
+
 /// The changes of one key on their way to subscriptions. The backlog moves with its key, so that the changes of one shard cannot
 /// overtake those of another.
 @Wire
@@ -334,9 +408,14 @@ struct Backlog: Codable, Sendable {
 /// The inputs of a query that its group cannot supply: the group's own time and random numbers change only with updates.
 @Wire
 struct Reading: Codable, Sendable {
-    var time = Timestamp.present
-    /// The clock varies enough for `SRANDMEMBER`, and needs no system call.
-    var seed = StableHash.mix(UInt64(bitPattern: Timestamp.present.nanoseconds), 0)
+    let time: Timestamp
+    let seed: UInt64
+
+    init(at time: Timestamp = .present) {
+        self.time = time
+        // The clock varies enough for `SRANDMEMBER`, and needs no system call.
+        seed = StableHash.mix(UInt64(bitPattern: time.nanoseconds), 0)
+    }
 }
 
 /// A key with its state, as the typed interface reads it.

@@ -6,8 +6,8 @@ import LockstepShards
 struct Maintenance {
     /// The time between two sweeps of a shard in which something expires. It is the default of Redis too.
     private static let period = Duration.milliseconds(100)
-    /// The number of periods between two looks at the shards and the settings, and at a shard in which nothing expires.
-    private static let slowPeriods = 10
+    /// The time between two looks at the shards and the settings, and at a shard in which nothing expires.
+    private static let slowPeriod = Duration.seconds(1)
     /// The timeout of each call, so that a suspended shard holds up the other shards only briefly.
     private static let callTimeout = Duration.seconds(1)
 
@@ -28,27 +28,31 @@ struct Maintenance {
     /// Runs until the node leaves. Any other failure is tried again in the next period.
     func run() async {
         var shards: [Shard] = []
-        for period in 0... {
-            guard !node.hasLeft else { return }
-            let isSlowPeriod = period.isMultiple(of: Self.slowPeriods)
+        var nextSlowPeriod = ContinuousClock.now
+        while !node.hasLeft {
+            let isSlowPeriod = ContinuousClock.now >= nextSlowPeriod
+            if isSlowPeriod { nextSlowPeriod = .now + Self.slowPeriod }
             do {
                 if isSlowPeriod { try await addNew(to: &shards) }
             } catch {
                 if (error as? LockstepError)?.code == .groupDeleted { return }
             }
             for index in shards.indices where isSlowPeriod || shards[index].rank != nil {
-                guard shards[index].handle.group.members.first?.name == node.configuration.name else { continue }
+                guard shards[index].handle.group.members.first?.name == node.configuration.name else {
+                    shards[index].rank = nil
+                    continue
+                }
                 // A later period repeats the work that fails here. A read never sees an expired key meanwhile.
                 if isSlowPeriod { try? await checkSettings(of: shards[index].handle, against: shards[0].handle) }
                 shards[index].rank = try? await sweep(shards[index])
             }
             // The sleep fails only at a cancellation, and the node never cancels this task.
-            try? await Task.sleep(for: Self.period)
+            try? await Task.sleep(until: shards.contains { $0.rank != nil } ? .now + Self.period : nextSlowPeriod)
         }
     }
 
     private func addNew(to shards: inout [Shard]) async throws {
-        let all = namespace.shards.within(Self.callTimeout).shards
+        let all = namespace.shards.reading(.local).within(Self.callTimeout).shards
         for index in try await (0..<all.groupCount).dropFirst(shards.count) {
             shards.append(Shard(handle: try await all.shard(index).reading(.local).within(Self.callTimeout)))
         }

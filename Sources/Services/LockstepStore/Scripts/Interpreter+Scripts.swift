@@ -217,7 +217,12 @@ extension Interpreter {
     fileprivate func publish(isSharded: Bool) throws {
         guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
         announce(.message(arguments.all[2], channel: arguments.all[1], isSharded: isSharded))
+        let start = reply.bytes.count
         reply.integer(0)
+        guard !isInScript, request.watched == nil else { return }
+        let publication = Response.Publication(
+            reply: start..<reply.bytes.count, channel: arguments.all[1], isSharded: isSharded)
+        response.publications = (response.publications.take() ?? []) + [publication]
     }
 
     fileprivate func select() throws {

@@ -1,0 +1,128 @@
+import LockstepShards
+import LockstepStore
+
+/// Commands that a client has sent together, and that travel as one request. They share their syncs that way.
+///
+/// A transaction is in a pipeline whole or not at all.
+@RedisLoop
+struct Pipeline {
+    /// The most commands, so that other clients get their turn.
+    private static let commandsMax = 512
+    /// The size after which a pipeline gets no further command.
+    private static let bytesMax = 128 << 10
+    /// The number of changes of the shard from which one transaction of all shards is cheaper than a request for each change.
+    private static let shardChangesMin = 32
+
+    /// The first commands that were added.
+    private struct Prefix {
+        var count = 0
+        var flags: Command.Flags = []
+        /// The shard of the last command that has keys.
+        var shard: Int?
+        var shardChanges = 0
+    }
+
+    private(set) var commands: [[ByteString]] = []
+    /// The place and the database of each `SELECT`.
+    private var selections: [(index: Int, database: Int)] = []
+    private var added = Prefix()
+    /// The longest prefix that ends outside a transaction, and the longest such prefix within one shard.
+    private var whole = Prefix()
+    private var inOneShard = Prefix()
+    private var bytes = 0
+    private var isInTransaction = false
+    private var takesTransactions: Bool
+    /// False after a command whose reply or whose values should not pass through the logs.
+    private var mayChangeShard: Bool
+
+    var flags: Command.Flags { whole.flags }
+
+    /// The shard of all keys; nil if they are in several shards.
+    var shard: Int? { whole.shardChanges == 0 ? whole.shard ?? 0 : nil }
+
+    /// Takes a session's next commands, of which `first` has been taken already. Returns nil if `first` has to run by itself.
+    init?(beginningWith first: [ByteString], of session: Session) {
+        let connection = session.connection
+        let dispatcher = session.server.dispatcher
+        takesTransactions = session.watched.isEmpty
+        mayChangeShard = dispatcher.hasFewWriters
+        var next: [ByteString]? = first
+        while let words = next {
+            commands.append(words)
+            bytes += words.byteCount
+            // A malformed command gets its error in its turn.
+            guard commands.count == 1 || bytes < Self.bytesMax, let command = try? session.table.command(of: words),
+                add(command, words, dispatcher), commands.count < Self.commandsMax
+            else { break }
+            next = connection.availableCommand()
+        }
+        if whole.shardChanges < Self.shardChangesMin { whole = inOneShard }
+        if whole.count < commands.count {
+            connection.putBack(commands[max(1, whole.count)...])
+            commands.removeLast(commands.count - whole.count)
+        }
+        if commands.isEmpty { return nil }
+    }
+
+    /// Notes the last of ``commands``. Returns false if the pipeline must end before that command.
+    private mutating func add(_ command: Command, _ words: [ByteString], _ dispatcher: Dispatcher) -> Bool {
+        guard command.joinsPipelines ? addKeys(of: command, words, dispatcher) : addNodeCommand(command, words) else {
+            return false
+        }
+        added.count += 1
+        added.flags.formUnion(command.flags)
+        if !isInTransaction { whole = added }
+        if whole.shardChanges == 0 { inOneShard = whole }
+        return true
+    }
+
+    private mutating func addKeys(of command: Command, _ words: [ByteString], _ dispatcher: Dispatcher) -> Bool {
+        if !command.usesOnlyItsEntries, command.name == "watch" {
+            if isInTransaction { return false }
+            takesTransactions = false
+        }
+        guard dispatcher.hasSeveralShards else { return true }
+        let positions = command.positions(in: words)
+        guard case .shard(let shard) = dispatcher.route(for: positions) else { return false }
+        let isWriteOfOneKey = command.usesOnlyItsEntries && command.flags.contains(.write) && positions.count == 1
+        if !isWriteOfOneKey { mayChangeShard = false }
+        if let last = exchange(&added.shard, with: shard), last != shard { added.shardChanges += 1 }
+        return added.shardChanges == 0 || mayChangeShard
+    }
+
+    private mutating func addNodeCommand(_ command: Command, _ words: [ByteString]) -> Bool {
+        // By themselves, `SELECT` and `PUBLISH` need no shard.
+        let followsWrite = added.flags.contains(.write)
+        switch command.name {
+        case "multi" where takesTransactions && !isInTransaction, "exec" where isInTransaction:
+            isInTransaction.toggle()
+            commands[added.count] = isInTransaction ? CommandList.multi : CommandList.exec
+        case "publish", "spublish": return followsWrite
+        default:
+            guard followsWrite, !isInTransaction, let database = command.selectedDatabase(in: words) else {
+                return false
+            }
+            selections.append((added.count, database))
+        }
+        return true
+    }
+
+    /// Returns the database after the first commands; nil if none of them is a `SELECT`.
+    func database(after count: Int) -> Int? { selections.last { $0.index < count }?.database }
+
+    /// Writes the replies for a request that has failed. The commands that only the node has to run succeed.
+    func reply(with error: CommandError, to reply: inout Reply) {
+        var isQueueing = false
+        for (index, words) in commands.enumerated() {
+            if words == CommandList.exec { isQueueing = false }
+            if isQueueing {
+                reply.status("QUEUED")
+            } else if words == CommandList.multi || selections.contains(where: { $0.index == index }) {
+                isQueueing = words == CommandList.multi
+                reply.ok()
+            } else {
+                reply.error(error)
+            }
+        }
+    }
+}

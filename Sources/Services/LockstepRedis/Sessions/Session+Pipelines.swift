@@ -1,0 +1,83 @@
+import Lockstep
+import LockstepStore
+
+// The usual commands, which need no task. A read is answered at once, and a write when its batch has run.
+extension Session {
+    /// The most commands whose keys are looked up at one moment.
+    private static let readsMax = 64
+
+    /// An attempt to send a request, which was made without a task.
+    struct Attempt {
+        let caller: Caller
+        let result: Result<Response, any Error>
+    }
+
+    /// Answers a read, and those that follow it, from this node's replicas. Returns false if the first read needs a query.
+    func answerReads(beginningWith command: Command, _ words: [ByteString]) -> Bool {
+        reads.append((command, words))
+        defer { reads.removeAll(keepingCapacity: true) }
+        while reads.count < Self.readsMax, let next = connection.availableCommand() {
+            // A malformed command gets its error in its turn.
+            guard let command = try? table.command(of: next), command.isPlainRead else {
+                connection.putBack(CollectionOfOne(next))
+                break
+            }
+            reads.append((command, next))
+        }
+        let count = server.dispatcher.answerLocally(reads, in: database, to: &connection.reply)
+        server.commandCount += count
+        if count < reads.count { connection.putBack(reads[max(1, count)...].map(\.words)) }
+        return count > 0
+    }
+
+    /// Sends a pipeline of writes, and lets the session go on after the response. Returns false if the pipeline needs a task.
+    func beginWrites(_ pipeline: Pipeline) -> Bool {
+        guard pipeline.flags.contains(.write), !pipeline.flags.contains(.publishes), let shard = pipeline.shard else {
+            return false
+        }
+        connection.flush()
+        let caller = Caller(connection: connection)
+        return server.dispatcher.beginUpdate(request(pipeline.commands), in: shard, for: caller) { [self] result in
+            guard case .success(let response) = result, response.count > 0, response.notices == nil,
+                response.scripts == nil
+            else { return start(.pipeline(pipeline, Attempt(caller: caller, result: result))) }
+            finish(pipeline, with: response)
+            beginTurn()
+        }
+    }
+
+    /// Runs a pipeline, or at least its first command.
+    func run(_ pipeline: Pipeline, after attempt: Attempt?) async {
+        let request = request(pipeline.commands)
+        do {
+            let (response, receivers) = try await perform(
+                request, by: pipeline.shard.map { .shard($0) } ?? .keys(positions(of: request)), flags: pipeline.flags,
+                after: attempt)
+            guard response.count > 0 else {
+                // The shards cannot take the commands together.
+                connection.putBack(pipeline.commands.dropFirst())
+                return await run(pipeline.commands[0])
+            }
+            finish(pipeline, with: response, receivers)
+        } catch {
+            guard let error = CommandError(replyingTo: error) else { return isLeaving = true }
+            pipeline.reply(with: error, to: &connection.reply)
+            database = pipeline.database(after: pipeline.commands.count) ?? database
+        }
+    }
+
+    private func finish(_ pipeline: Pipeline, with response: Response, _ receivers: [Topic: Int] = [:]) {
+        if response.count < pipeline.commands.count { connection.putBack(pipeline.commands[response.count...]) }
+        server.commandCount += response.count
+        database = pipeline.database(after: response.count) ?? database
+        noteWatched(response.watched ?? [])
+        var start = 0
+        for publication in response.publications ?? [] {
+            connection.reply.bytes += response.replies[start..<publication.reply.lowerBound]
+            let topic = Topic(channel: publication.channel, isSharded: publication.isSharded)
+            connection.reply.integer(receivers[topic] ?? 0)
+            start = publication.reply.upperBound
+        }
+        connection.reply.bytes += response.replies[start...]
+    }
+}

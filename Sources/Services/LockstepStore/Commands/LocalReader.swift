@@ -1,0 +1,94 @@
+import LockstepShards
+
+/// Runs reading commands on the thread of their clients, with entries from this node's replicas.
+///
+/// The pollers wait only for the lookups. An entry is a value, so the commands run while the replicas go on.
+package final class LocalReader {
+    /// The most keys of one read. The pollers wait for less than a millisecond then.
+    private static let keysMax = 1024
+    /// The ``Keyspace/work`` after which the further commands are left to the next read.
+    private static let usualWork = 1 << 16
+
+    private let shards = ShardReader(StoreShard.entry)
+    private let interpreter: Interpreter
+    /// For each command of a read, the end of its entries.
+    @exclusivity(unchecked) private var ends: [Int] = []
+
+    package init() throws {
+        interpreter = try Interpreter()
+        interpreter.level = StoreShard.schema.level
+        interpreter.keys.isQuery = true
+        interpreter.keys.fetched = FetchedEntries()
+    }
+
+    package func add(_ shard: CommandRunner.Shard, at index: Int) { shards.add(shard.handle, at: index) }
+
+    /// Answers the first of some commands, all of which must be ``Command/isPlainRead``, and returns their number.
+    ///
+    /// - Parameter owners: The shard of each slot; empty if shard 0 has all slots.
+    package func answer(
+        _ commands: [(command: Command, words: [ByteString])], in database: Int, owners: [Int16], to reply: inout Reply
+    ) -> Int {
+        let keys = interpreter.keys
+        guard let fetched = keys.fetched else { return 0 }
+        defer {
+            fetched.entries.removeAll(keepingCapacity: true)
+            ends.removeAll(keepingCapacity: true)
+        }
+        for (command, words) in commands {
+            guard command.allKeys(in: words, satisfy: { fetch(Key($0, in: database), owners, into: fetched) }) else {
+                break
+            }
+            ends.append(fetched.entries.count)
+        }
+        keys.time = max(shards.finish(), .present)
+        keys.work = 0
+        interpreter.random = UpdateRandom(seed: Reading(at: keys.time).seed)
+        swap(&reply, &interpreter.reply)
+        defer {
+            swap(&reply, &interpreter.reply)
+            interpreter.arguments = Arguments([])
+        }
+        for index in ends.indices {
+            fetched.show((index == 0 ? 0 : ends[index - 1])..<ends[index])
+            // The only error says that the command has to run as an update, because its key has expired.
+            guard keys.work < Self.usualWork,
+                (try? interpreter.run(commands[index].command, commands[index].words)) != nil
+            else { return index }
+        }
+        return ends.count
+    }
+
+    private func fetch(_ key: Key, _ owners: [Int16], into fetched: FetchedEntries) -> Bool {
+        let position = owners.isEmpty ? nil : key.keyPosition
+        let shard = position.map { Int(owners[$0.slot]) } ?? 0
+        guard fetched.entries.count < Self.keysMax,
+            let entry = shards.value(of: key, at: position ?? key.keyPosition, inShard: shard)
+        else { return false }
+        fetched.entries.append((key.name, entry))
+        return true
+    }
+}
+
+/// The entries that a ``LocalReader`` has looked up.
+final class FetchedEntries {
+    @exclusivity(unchecked) fileprivate var entries: [(key: ByteString, entry: Entry?)] = []
+    /// The entries of the running command.
+    @exclusivity(unchecked) private var shown = 0..<0
+    /// The index of the last entry that was found. Most commands use their keys in order.
+    @exclusivity(unchecked) private var cursor = 0
+
+    fileprivate func show(_ indices: Range<Int>) {
+        shown = indices
+        cursor = indices.lowerBound
+    }
+
+    /// Returns the entry of a key. Throws for a key that the running command has not declared.
+    func entry(_ key: ByteString) throws -> Entry? {
+        for _ in shown {
+            if entries[cursor].key == key { return entries[cursor].entry }
+            cursor = cursor + 1 < shown.upperBound ? cursor + 1 : shown.lowerBound
+        }
+        throw Keyspace.NeedsUpdate()
+    }
+}

@@ -1,0 +1,68 @@
+import LockstepShards
+
+// Runs the parts of a split request in their slots.
+extension Interpreter {
+    /// Runs some parts, returns their reports, and undoes their changes.
+    func rehearse(_ parts: SlotBytes, _ header: SplitRequest.Header) throws -> SlotBytes {
+        let state = keys.state
+        defer {
+            keys.state = state
+            keys.consequences = .init()
+        }
+        var reports: SlotBytes = [:]
+        var bytes = 0
+        keys.work = 0
+        for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
+            var report = run(part, in: slot, header)
+            bytes = report.replies.reduce(bytes) { $0 + $1.count }
+            if bytes > Reply.bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
+            reports[slot] = try WireWriter.bytes(of: report)
+            if report.limit != nil { return reports.merging(parts.mapValues { _ in [] }) { own, _ in own } }
+        }
+        return reports
+    }
+
+    /// Runs some parts for good. They meet no limit, because their rehearsal has met none.
+    func perform(_ parts: SlotBytes, _ header: SplitRequest.Header) {
+        // The commands keep the time of their rehearsal, but their versions must be later than the shard's last update.
+        keys.state.lastVersion = max(keys.state.lastVersion, keys.time.nanoseconds)
+        for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
+            keys.work = 0
+            _ = run(part, in: slot, header)
+        }
+    }
+
+    private func run(_ part: [UInt8], in slot: Int, _ header: SplitRequest.Header) -> SplitRequest.Report {
+        begin(header.request)
+        keys.time = header.reading.time
+        random = UpdateRandom(seed: StableHash.mix(header.reading.seed, UInt64(slot)))
+        isNested = header.isNested
+        defer { isNested = false }
+        var report = SplitRequest.Report()
+        for words in CommandList(bytes: part) {
+            let start = reply.bytes.count
+            do {
+                try runPiece(words)
+            } catch let limit as LimitReached {
+                report.limit = limit.error.text
+                break
+            } catch let stop as Response.Stop {
+                report.stops = (report.stops.take() ?? []) + [stop]
+            } catch {
+                report.needsUpdate = true
+                break
+            }
+            report.replies.append(reply.bytes[start...].withUnsafeBytes(ByteString.init(copying:)))
+        }
+        report.notices = endRequest().notices
+        return report
+    }
+
+    /// Runs a command whose first word is its database.
+    private func runPiece(_ words: [ByteString]) throws {
+        var arguments = Arguments(words, from: 0)
+        keys.database = try arguments.database()
+        guard words[1] == SplitRequest.versionCheck else { return try run(Array(arguments.rest())) }
+        reply.flag(try keys.watchedVersion(of: words[2]).map { Int($0) } == words[3].integer)
+    }
+}

@@ -1,0 +1,125 @@
+import LockstepShards
+
+/// A request of several shards, as commands for each slot and the steps that make a response of their replies.
+struct SplitRequest {
+    /// The inputs with which a slot runs its commands, once for its report and once more after the decision.
+    @Wire
+    struct Header: Codable, Sendable {
+        /// The request without its commands and its watched keys.
+        var request: Request
+        let reading: Reading
+        let isQuery: Bool
+        /// True unless the request is a single command, which may block.
+        let isNested: Bool
+        /// A slot may move to a shard that has no settings yet.
+        let settings: Settings
+    }
+
+    /// The making of one reply.
+    @Wire
+    enum Step: Codable, Sendable {
+        /// A slot reports whether a watched key has its version.
+        case watch(slot: Int)
+        /// The reply is that of a slot's next command.
+        case forward(slot: Int)
+        case combine(Spread, slots: [Int])
+        /// The replies decide which pieces of a command run.
+        case choose([ByteString])
+        /// A command without keys runs at the decision.
+        case run([ByteString])
+        /// A transaction of a pipeline begins.
+        case multi(commands: Int)
+    }
+
+    @Wire
+    struct Rule: Codable, Sendable {
+        var steps: [Step] = []
+        /// The ``Response/count`` if the request runs.
+        var count = 0
+        /// True if a shard at its memory limit refuses a command of the request.
+        var isOutOfMemory = false
+    }
+
+    /// The result of a slot's commands. A pipeline has hundreds of reports, so their fields have short names.
+    @Wire
+    struct Report: Codable, Sendable {
+        /// The reply of each command; empty if the command blocks.
+        var replies: [ByteString] = []
+        /// The stop of each command that blocks.
+        var stops: [Response.Stop]?
+        var notices: [Notice]?
+        /// The text of the error for a limit that the commands have met.
+        var limit: String?
+        var needsUpdate: Bool?
+
+        private enum CodingKeys: String, CodingKey {
+            case replies = "r"
+            case stops = "s"
+            case notices = "n"
+            case limit = "l"
+            case needsUpdate = "u"
+        }
+    }
+
+    /// The name of the piece that compares a key with a version.
+    static let versionCheck: ByteString = "watched"
+
+    private(set) var rule = Rule()
+    /// The commands of each slot. Each command has its database as its first word.
+    private var commands: [Int: [[ByteString]]] = [:]
+    private var database: Int
+
+    var parts: SlotBytes { commands.mapValues { CommandList($0).bytes } }
+
+    /// Returns a part of one command.
+    static func part(_ words: [ByteString], in database: Int) -> [UInt8] {
+        CommandList([[ByteString(database)] + words]).bytes
+    }
+
+    /// Returns nil if a command needs the values of several slots in one place.
+    init?(_ request: Request, isAtMemoryLimit: Bool) {
+        guard request.scripts == nil else { return nil }
+        database = request.database
+        var table = Interpreter.table
+        let all = Array(request.commands)
+        let isAlone = request.watched == nil && all.count == 1
+        rule.count = request.watched == nil ? all.count : 1
+        for watched in request.watched ?? [] {
+            let words = [Self.versionCheck, watched.key.name, ByteString(Int(watched.version))]
+            rule.steps.append(.watch(slot: add((watched.key.name, words), in: watched.key.database)))
+        }
+        for (index, words) in all.enumerated() where words != CommandList.exec {
+            if words == CommandList.multi {
+                rule.steps.append(.multi(commands: all[(index + 1)...].prefix { $0 != CommandList.exec }.count))
+                continue
+            }
+            // A malformed command gets its error when it runs with its entries.
+            guard let command = try? table.command(of: words), let step = step(for: command, words, isAlone: isAlone)
+            else { return nil }
+            rule.steps.append(step)
+            if isAtMemoryLimit, command.flags.contains(.grow) { rule.isOutOfMemory = true }
+        }
+    }
+
+    private mutating func step(for command: Command, _ words: [ByteString], isAlone: Bool) -> Step? {
+        guard command.usesOnlyItsEntries else { return nil }
+        let keys = command.keys(in: words)
+        guard let first = keys.first else {
+            database = command.selectedDatabase(in: words) ?? database
+            return .run(words)
+        }
+        if keys.dropFirst().allSatisfy({ $0.keyPosition.slot == first.keyPosition.slot }) {
+            return isAlone ? nil : .forward(slot: add((first, words), in: database))
+        }
+        guard let (spread, pieces) = Spread.of(command, words), spread.isUnconditional || isAlone else { return nil }
+        let slots = pieces.map { add($0, in: database) }
+        return spread.isUnconditional ? .combine(spread, slots: slots) : .choose(words)
+    }
+
+    /// Adds a command to the part of its slot, and returns that slot.
+    private mutating func add(_ piece: Spread.Piece, in database: Int) -> Int {
+        let slot = piece.key.keyPosition.slot
+        commands[slot, default: []].append([ByteString(database)] + piece.words)
+        return slot
+    }
+}
