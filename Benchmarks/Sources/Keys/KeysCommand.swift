@@ -1,11 +1,11 @@
 import Glibc
 import LockstepShards
 
-/// Measures calls by key, references and idle actors, with all nodes in this process.
+/// Measures calls by key, references, clients and idle actors, with all nodes in this process.
 @main
 enum KeysCommand {
     private static let usage = """
-        usage: Keys calls | actors | references [CALLS]
+        usage: Keys calls | actors | references | client [CALLS]
                Keys memory-of-actors | memory-of-map [CARTS]
         """
 
@@ -17,6 +17,7 @@ enum KeysCommand {
         case "calls": try await withNodes(3) { try await measureCalls(count ?? 2_000_000, on: $0) }
         case "actors": try await withNodes(3) { try await measureActors(count ?? 2_000_000, on: $0) }
         case "references": try await withNodes(3) { try await measureReferences(count ?? 100_000, on: $0) }
+        case "client": try await withNodes(3) { try await measureClient(count ?? 20_000, on: $0) }
         case "memory-of-actors": try await withNodes(1) { try await measureIdleActors(count ?? 5_000_000, on: $0) }
         case "memory-of-map": try await withNodes(1) { try await measureMapEntries(count ?? 5_000_000, on: $0) }
         default: fail(usage)

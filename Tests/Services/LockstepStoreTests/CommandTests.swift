@@ -109,14 +109,21 @@ struct CommandTests {
 @Suite("The parser of the Redis protocol")
 struct ParserTests {
     /// Returns the commands in some bytes that arrive in pieces, and the error that ends them.
-    private func parse(_ bytes: [UInt8], pieces size: Int) -> [String] {
+    private func parse(_ bytes: [UInt8], pieces size: Int, takesGets: Bool = false) -> [String] {
         var parser = CommandParser()
         var input = ByteBuffer()
         var results = [String]()
         do {
             for start in stride(from: 0, to: bytes.count, by: size) {
                 input.writeBytes(bytes[start...].prefix(size))
-                while let words = try parser.next(from: &input) { results.append("\(words.map(\.description))") }
+                while true {
+                    parser.takeGets(from: &input) { key in
+                        if takesGets { results.append("\(["GET", key.description])") }
+                        return takesGets
+                    }
+                    guard let words = try parser.next(from: &input) else { break }
+                    results.append("\(words.map(\.description))")
+                }
             }
         } catch {
             results.append(error.text)
@@ -139,9 +146,10 @@ struct ParserTests {
     @Test("Damaged input gives the same commands and errors however it is split")
     func fuzzing() throws {
         let samples = try session().map { RedisClient.bytes(of: $0.words) } + [Array("set \"a\\x4\" 'b'\r\n".utf8)]
+        let get = RedisClient.bytes(of: ["GET", "key"])
         var random = SeededRandom(seed: 1)
         for _ in 0..<10_000 {
-            var bytes = (0..<3).flatMap { _ in samples.randomElement(using: &random) ?? [] }
+            var bytes = get + (0..<3).flatMap { _ in samples.randomElement(using: &random) ?? [] }
             for _ in 0..<Int.random(in: 0...3, using: &random) {
                 let place = Int.random(in: bytes.indices, using: &random)
                 let byte =
@@ -152,7 +160,8 @@ struct ParserTests {
                     with: repeatElement(byte, count: [0, 1, 1, 2, 20].randomElement(using: &random) ?? 0))
             }
             #expect(
-                parse(bytes, pieces: .random(in: 1...9, using: &random)) == parse(bytes, pieces: bytes.count),
+                parse(bytes, pieces: .random(in: 1...9, using: &random))
+                    == parse(bytes, pieces: bytes.count, takesGets: true),
                 "\(bytes)")
         }
     }

@@ -118,7 +118,9 @@ package final class ClientLoop: SocketLoop {
 
     /// Sends a call. Returns false, and does nothing, unless it is the only call: the loop's own thread handles many calls better.
     func sendAlone(_ call: ClientCall) -> Bool {
-        guard closing == nil, waiting.isEmpty, links.allSatisfy({ $0.calls.isEmpty }) else { return false }
+        guard closing == nil, call.deadline > now(), waiting.isEmpty, links.allSatisfy({ $0.calls.isEmpty }) else {
+            return false
+        }
         number(call)
         var held: Set<ObjectIdentifier> = []
         if !trySending(call, &held) { waiting.append(call) }

@@ -84,7 +84,8 @@ extension SocketLoop {
             _ = receiveNext(from: link)
             return reply.isAnswered || link.connection.socket == nil || !sockets.orders.isEmpty
         }
-        watch(link, isIntact: true)
+        // Between hosts, reading also takes the signal that there is room to send.
+        watch(link, isIntact: link.connection.flush())
     }
 
     private func serve(_ link: Link) {

@@ -36,7 +36,7 @@ extension SplitChronicle where Sharded: ShardedHandle<Self>, Change == UInt64 {
         return try SplitCall.Decision(returning: keys.compactMap { try lengths[$0.slot]?.removeFirst() })
     }
 
-    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
+    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
         let call: UInt64 = try WireReader.value(in: header)
         try withLocalKeys { _ in
             for key in try parts.values.flatMap({ try WireReader.value(in: $0) as [String] }).sorted() {

@@ -17,8 +17,10 @@ final class ShardRouter: Sendable {
     private static let ticketsPerPollMax = 4096
     /// The number of fetched tickets above which a shard is told to forget them, even without a call to take them along.
     private static let fetchedTicketsMax = 512
-    /// The timeout of a batch that only lets a shard forget tickets, and so has no caller's deadline.
-    private static let forgetTimeout = Duration.seconds(5)
+    /// The time for which fetched tickets wait for a call to take them along. By themselves they cost a sync, which delays the next call.
+    private static let forgetDelay = Duration.seconds(1)
+    /// The timeout of a call for which no caller waits.
+    private static let backgroundTimeout = Duration.seconds(5)
     /// The nanoseconds by which a sent call outlasts its deadline. Its batch fails at that deadline, with a better error.
     private static let sentCallGrace: Int64 = 20_000_000
     /// The least nanoseconds between two alarms, so that deadlines that are close together share one alarm.
@@ -69,6 +71,8 @@ final class ShardRouter: Sendable {
         var isSending = false
         /// True while a task asks for the outcomes of the postponed calls.
         var isPolling = false
+        /// True while a task waits to send the fetched tickets that no call takes along.
+        var willForget = false
     }
 
     /// The queue of a slot that a call with several slots names. The later calls for the slot wait behind that call.
@@ -173,9 +177,19 @@ final class ShardRouter: Sendable {
             return Set(others).filter { state.servesUntil[$0, default: 0] <= present }.sorted()
         }
         guard !doubtful.isEmpty else { return }
-        _ = try await Shards<DynamicActor>.concurrently(doubtful) { [self] shard in
-            try await links.probe(shard, by: deadline)
-            state.withLock { $0.servesUntil[shard] = now() + Self.probeValidity }
+        do {
+            _ = try await Shards<DynamicActor>.concurrently(doubtful) { [self] shard in
+                try await links.probe(shard, by: deadline)
+                state.withLock { $0.servesUntil[shard] = now() + Self.probeValidity }
+            }
+        } catch {
+            // A resize may have emptied the silent shard, which cannot say so.
+            Task.detached { [self] in
+                for (slots, shard) in try await links.layout(by: Self.backgroundTimeout.deadline).runs {
+                    for slot in slots { note(slot, movedTo: shard) }
+                }
+            }
+            throw error
         }
     }
 
@@ -398,7 +412,7 @@ final class ShardRouter: Sendable {
             var list = CallList()
             for routed in calls { list.append(routed.call) }
             if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
-            let deadline = calls.lazy.map(\.deadline).max() ?? Self.forgetTimeout.deadline
+            let deadline = calls.lazy.map(\.deadline).max() ?? Self.backgroundTimeout.deadline
             var outcomes =
                 if let group { try await group.ending(by: deadline).run(list) } else {
                     try await links.run(list, at: shard, by: deadline)
@@ -494,6 +508,12 @@ final class ShardRouter: Sendable {
             // The pause throws only if the task is cancelled.
             guard (try? await pause(since: start)) != nil else { return }
         }
+        guard state.withLock({ !exchange(&$0.lanes[shard].willForget, with: true) }) else { return }
+        await sleepUnlessCancelled(for: Self.forgetDelay)
+        change { state in
+            state.lanes[shard].willForget = false
+            if !state.lanes[shard].fetched.isEmpty { wake(shard, &state) }
+        }
     }
 
     /// Returns the outcomes that some tickets have. A result that is too large fails only its own call.
@@ -517,9 +537,7 @@ final class ShardRouter: Sendable {
         }
         let tickets = state.lanes[shard].postponed.keys.sorted()
         // A busy lane takes the fetched tickets along with its next calls.
-        let fetchedCount = state.lanes[shard].fetched.count
-        let isForgettingDue = tickets.isEmpty ? fetchedCount > 0 : fetchedCount > Self.fetchedTicketsMax
-        if isForgettingDue { wake(shard, &state) }
+        if state.lanes[shard].fetched.count > Self.fetchedTicketsMax { wake(shard, &state) }
         state.lanes[shard].isPolling = !tickets.isEmpty
         return tickets.isEmpty ? nil : Array(tickets.prefix(Self.ticketsPerPollMax))
     }

@@ -194,9 +194,11 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
             }
         }
         let call = try EncodedCall(method, arguments)
+        // Replicas that lag by different amounts show no common moment.
+        let current = consistency == .local ? reading(.leased) : self
         let optimistic = OptimisticRead(call: call, keys: keys.sorted, router: router, deadline: deadline) {
             shard, step in
-            try await groups.withGroup(shard) { try await limited($0, by: deadline).ask(.readStep, step) }
+            try await groups.withGroup(shard) { try await current.limited($0, by: deadline).ask(.readStep, step) }
         }
         if ShardMethod(number: method) == nil, let outcome = try await optimistic.run() {
             return try ReplyOutcome(outcome, in: groups.referenceScope).value()

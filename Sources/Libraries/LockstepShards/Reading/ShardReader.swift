@@ -31,8 +31,11 @@ public struct ShardReader<Replica: ReplicatedActor, Key, Value> where Replica.Sh
         return unchecked.lookUp(key, unsafeDowncast(actor, to: Replica.self))
     }
 
-    /// Ends the read, and returns the time of the last update in any of its shards.
-    @inlinable public func finish() -> Timestamp { shards.giveBack() }
+    /// The time of the last update in any shard of the present read.
+    @inlinable public var time: Timestamp { shards.time }
+
+    /// Ends the read.
+    @inlinable public func finish() { shards.giveBack() }
 }
 
 /// The part of a ``ShardReader`` that needs no types.
@@ -42,16 +45,16 @@ final class BorrowedShards {
         let actor: AnyObject
         let shard: Shard
         let pendingKeys: PendingKeys?
-        /// True if every key can be read, so that no position has to be computed.
-        let hasAllKeys: Bool
     }
 
     @exclusivity(unchecked) private var groups: [Group<DynamicActor>?] = []
     @exclusivity(unchecked) private var shards: [Borrowed?] = []
+    /// The actor of the only shard, if no update is pending. No position has to be computed then.
+    @exclusivity(unchecked) private var withAllKeys: AnyObject?
     /// The indices at which ``shards`` is not nil.
     @exclusivity(unchecked) private var indices: [Int] = []
     @exclusivity(unchecked) private var replicas = BorrowedReplicas()
-    @exclusivity(unchecked) private var time = Timestamp(nanoseconds: 0)
+    @exclusivity(unchecked) @usableFromInline private(set) var time = Timestamp(nanoseconds: 0)
 
     func add(_ group: Group<DynamicActor>?, at index: Int) {
         while groups.count <= index {
@@ -63,8 +66,8 @@ final class BorrowedShards {
 
     @usableFromInline
     func actor(having position: () -> KeyPosition, at index: Int) -> AnyObject? {
+        if let actor = withAllKeys { return actor }
         guard shards.indices.contains(index), let borrowed = shards[index] ?? borrow(index) else { return nil }
-        if borrowed.hasAllKeys { return borrowed.actor }
         let position = position()
         let isReadable =
             borrowed.shard.isFree(position.slot) && borrowed.pendingKeys?.contains(position.rawValue) != true
@@ -78,15 +81,16 @@ final class BorrowedShards {
         time = max(time, state.time)
         indices.append(index)
         shards[index] = Borrowed(
-            actor: state.actor, shard: shard, pendingKeys: state.pendingKeys,
-            hasAllKeys: state.pendingKeys == nil && shard.hasAllSlots)
+            actor: state.actor, shard: shard, pendingKeys: state.pendingKeys)
+        if state.pendingKeys == nil, shard.hasAllSlots { withAllKeys = state.actor }
         return shards[index]
     }
 
     @usableFromInline
-    func giveBack() -> Timestamp {
+    func giveBack() {
         while let index = indices.popLast() { shards[index] = nil }
+        withAllKeys = nil
         replicas.giveBack()
-        return exchange(&time, with: Timestamp(nanoseconds: 0))
+        time = Timestamp(nanoseconds: 0)
     }
 }

@@ -18,7 +18,7 @@ extension ShardUpdate {
             guard fits else { return Self.conflict }
             guard let split else { return run(call, with: copies) }
             var reports = try reports(on: split.parts.only(slots), header: split.header)
-            for copy in copies { reports.merge(copy.reports ?? [:]) { $1 } }
+            for copy in copies { reports.merge(copy.reports ?? [:]) { own, _ in own } }
             guard reports.count == split.parts.count else { return Self.conflict }
             return .outcome(decide(split.rule, reports: reports, header: split.header).0)
         case .validate(let stamp):

@@ -35,7 +35,7 @@ extension Shard {
         try require(owns(slot), "slot \(slot) is held, and belongs to shard \(state.pointers[slot])")
         // Only a returning loan or the last part of a move lets the waiting calls go on.
         try require(hold.isLent || hold.isArriving, "slot \(slot) is held, and is neither lent nor arriving")
-        if let part = hold.part {
+        if let part = hold.part?.value {
             try require(hold.isLent, "slot \(slot) has a prepared part, and is not locked")
             try require(!part.isDecided || hold.isArriving, "slot \(slot) has not run its decided part")
         }

@@ -28,7 +28,7 @@ struct CrossShardTransaction: Codable, Sendable {
     /// The shard in which the transaction must run; nil for any shard.
     var home: Int?
     /// Nil unless the transaction leaves the entries in their slots.
-    var split: SplitProgress?
+    var split: Unhashed<SplitProgress>?
 }
 
 /// The entries of some keys in one slot.
@@ -47,7 +47,7 @@ struct Loan: Codable, Sendable {
 struct SlotHold: Codable, Sendable {
     /// True while a transaction has borrowed entries of the slot, or has locked the slot for its ``part``.
     var isLent = false
-    var part: PreparedPart?
+    var part: Unhashed<PreparedPart>?
     /// True from the first part of the slot's move until the last part.
     var isArriving = false
     /// The loan that has come back while the slot was arriving.
@@ -218,7 +218,7 @@ enum ShardMethod: String, CaseIterable {
     case read = "lockstep.read(_:)"
     /// Answers a ``ReadStep``.
     case readStep = "lockstep.readStep(_:)"
-    /// Stands for the rule of a ``SplitCall`` in its transaction. It is never called.
+    /// Stands for a ``SplitCall`` in its transaction. It is never called.
     case decide = "lockstep.decide(_:)"
     /// Ends the pause of a move in an epoch.
     case resume = "lockstep.resume(_:)"

@@ -185,7 +185,9 @@ extension ShardUpdate {
         let held = part.slots.filter { shard.state.holds[$0] != nil }
         for slot in held { shard.state.holds[slot]?.isArriving = false }
         for slot in held { if let loan = shard.state.holds[slot]?.returned.take() { try takeBack(loan) } }
-        for slot in held where shard.state.holds[slot]?.part?.isDecided == true { try commit([slot], replacing: [:]) }
+        for slot in held where shard.state.holds[slot]?.part?.value.isDecided == true {
+            try commit([slot], replacing: [:])
+        }
         try drain(Deque(held))
     }
 }

@@ -87,7 +87,9 @@ extension ShardUpdate {
         _ transaction: consuming CrossShardTransaction, hasTurnAt turn: Int?, _ released: inout Deque<Int>
     ) throws {
         func isFree(_ key: UInt64) -> Bool { Slot.of(digest: key) == turn || shard.isFree(Slot.of(digest: key)) }
-        if let split = transaction.split.take() { return try advance(transaction, split, whileFree: isFree, &released) }
+        if let split = transaction.split.take()?.value {
+            return try advance(transaction, split, whileFree: isFree, &released)
+        }
         let home = transaction.home ?? index
         while home != index || !transaction.keys.allSatisfy(isFree) {
             guard !transaction.keys.isEmpty else { return try send(.visit(transaction), to: home) }

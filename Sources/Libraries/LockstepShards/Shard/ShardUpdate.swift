@@ -166,6 +166,7 @@ struct ShardUpdate {
             lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting,
             keysOwnWorkSince: former.keysOwnWorkSince)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
+        shard.largePart = nil
         shard.work.timers.renewAlarms()
         try releaseAllCalls()
         for transaction in former.earlyCalls { try carry(transaction) }

@@ -14,7 +14,9 @@ public protocol CallSplitter: LocalKeysUser {
     func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision
 
     /// Runs some parts. Their slots have not changed since their reports, but may be in another shard now. An error is only logged.
-    func commit(_ parts: SlotBytes, header: [UInt8]) throws
+    ///
+    /// - Parameter time: The value that `context.now` had for their reports.
+    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws
 }
 
 /// Some bytes for each of some slots.
@@ -76,7 +78,7 @@ extension CallSplitter {
         try inIsolation { try $0.decide(rule, reports: reports, header: header) }
     }
 
-    nonisolated func runCommit(_ parts: SlotBytes, header: [UInt8]) throws {
-        try inIsolation { try $0.commit(parts, header: header) }
+    nonisolated func runCommit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
+        try inIsolation { try $0.commit(parts, header: header, preparedAt: time) }
     }
 }

@@ -42,7 +42,8 @@ extension ShardUpdate {
         let reports = try reports(on: parts, header: header)
         for (slot, bytes) in parts {
             shard.state.holds[slot, default: SlotHold()].isLent = true
-            shard.state.holds[slot]?.part = PreparedPart(header: header, bytes: bytes)
+            shard.state.holds[slot]?.part = Unhashed(
+                PreparedPart(header: header, bytes: bytes, time: system.context.now))
         }
         return reports
     }
@@ -57,9 +58,9 @@ extension ShardUpdate {
     /// Begins the transaction of a task's call.
     func begin(_ call: SplitCall, ticket: Int64) throws {
         var transaction = CrossShardTransaction(
-            call: try ShardMethod.decide.call(call.rule), caller: .ticket(shard: index, number: ticket),
+            call: try ShardMethod.decide.call(ticket), caller: .ticket(shard: index, number: ticket),
             keys: call.parts.keys.sorted().map { KeyPosition(firstIn: $0).rawValue })
-        transaction.split = SplitProgress(header: call.header, parts: call.parts)
+        transaction.split = Unhashed(SplitProgress(header: call.header, rule: call.rule, parts: call.parts))
         let mustWait = call.parts.keys.contains { shard.state.holds[$0] != nil }
         guard !mustWait, !call.parts.isEmpty else { return try carry(transaction) }
         shard.state[round: ticket] = PrepareRound(transaction: transaction, awaited: call.parts.count)
@@ -87,7 +88,9 @@ extension ShardUpdate {
 
     /// Takes the answer of a number of slots. They have no reports if they were not locked.
     func notePrepared(_ ticket: Int64, slots count: Int, _ reports: SlotBytes) throws {
-        guard var round = shard.state[round: ticket].take(), var split = round.transaction.split.take() else { return }
+        guard var round = shard.state[round: ticket].take(), var split = round.transaction.split.take()?.value else {
+            return
+        }
         split.reports.merge(reports) { $1 }
         round.awaited -= count
         var released: Deque<Int> = []
@@ -96,7 +99,7 @@ extension ShardUpdate {
         } else if round.awaited == 0 {
             try unlock(exchange(&split.reports, with: [:]).keys, &released)
         }
-        round.transaction.split = split
+        round.transaction.split = Unhashed(split)
         guard round.awaited == 0 else { return shard.state[round: ticket] = round }
         try drain(released)
         try carry(round.transaction)
@@ -120,11 +123,10 @@ extension ShardUpdate {
         transaction.keys.removeFirst(slots.count)
         for slot in slots { split.parts[slot] = nil }
         guard transaction.keys.isEmpty else {
-            transaction.split = split
+            transaction.split = Unhashed(split)
             return try waitOrTravel(transaction)
         }
-        let (outcome, replacements) = decide(
-            try ShardMethod.argument(of: transaction.call), reports: split.reports, header: split.header)
+        let (outcome, replacements) = decide(split.rule, reports: split.reports, header: split.header)
         try commit(split.reports.keys, replacing: replacements, &released)
         try finish(transaction, with: outcome, &released)
     }
@@ -153,8 +155,8 @@ extension ShardUpdate {
                 continue
             }
             for slot in slots {
-                shard.state.holds[slot]?.part?.isDecided = true
-                if let bytes = replacements[slot] { shard.state.holds[slot]?.part?.bytes = bytes }
+                shard.state.holds[slot]?.part?.value.isDecided = true
+                if let bytes = replacements[slot] { shard.state.holds[slot]?.part?.value.bytes = bytes }
             }
             let present = slots.filter { shard.state.holds[$0]?.isArriving == false }
             runParts(of: present)
@@ -162,20 +164,22 @@ extension ShardUpdate {
         }
     }
 
-    /// Unlocks slots of one transaction, and runs their parts.
+    /// Unlocks slots of one transaction, and runs their parts. They run in a skipped update too: their caller may have its result.
     private func runParts(of slots: [Int]) {
         var header: [UInt8] = []
-        var parts: SlotBytes = [:]
+        var partsByTime: [Timestamp: SlotBytes] = [:]
         for slot in slots {
-            guard let part = shard.state.holds[slot]?.part.take() else { continue }
+            guard let part = shard.state.holds[slot]?.part.take()?.value else { continue }
             shard.state.holds[slot]?.isLent = false
             header = part.header
-            if !part.bytes.isEmpty { parts[slot] = part.bytes }
+            if !part.bytes.isEmpty { partsByTime[part.time, default: [:]][slot] = part.bytes }
         }
-        do {
-            if !parts.isEmpty { try splitter.runCommit(parts, header: header) }
-        } catch {
-            shard.log?.error("a part of a committed call has not run", because: "\(error)")
+        for (time, parts) in partsByTime.sorted(by: { $0.key < $1.key }) {
+            do {
+                try (instance as? any CallSplitter)?.runCommit(parts, header: header, preparedAt: time)
+            } catch {
+                shard.log?.error("a part of a committed call has not run", because: "\(error)")
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 @Wire
 struct SplitProgress: Codable, Sendable {
     let header: [UInt8]
+    let rule: [UInt8]
     /// The parts that may have to be prepared yet.
     var parts: SlotBytes
     /// The reports of the slots that the transaction has locked.
@@ -13,6 +14,7 @@ struct SplitProgress: Codable, Sendable {
 struct PreparedPart: Codable, Sendable {
     let header: [UInt8]
     var bytes: [UInt8]
+    let time: Timestamp
     /// True if the decision has come while the slot was arriving.
     var isDecided = false
 }

@@ -30,7 +30,7 @@ final class Dispatcher {
 
     let runner: CommandRunner
     private let node: Node
-    private let reader: LocalReader
+    let reader: LocalReader
     /// The number of requests that are in updates without a response.
     private var writerCount = 0
     /// The shard of each slot; empty while shard 0 has all slots.
@@ -71,6 +71,7 @@ final class Dispatcher {
         // An outdated layout only costs hops, so a failure is no error.
         guard let layout = try? await runner.layout else { return }
         owners = layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
+        reader.owners = owners
         activeShards = Set(layout.map(\.shard))
         // The reader learns of a shard this way. After a failure its reads are queries until the next attempt.
         for index in activeShards where shards[index] == nil { _ = try? await shard(index) }
@@ -86,6 +87,9 @@ final class Dispatcher {
             isRefreshing = false
         }
     }
+
+    /// Returns the shard that is believed to have a key.
+    func owner(of position: KeyPosition) -> Int { hasSeveralShards ? Int(owners[position.slot]) : 0 }
 
     /// Returns the route for some keys, which are not needed while there is one shard.
     func route(for positions: @autoclosure () -> [KeyPosition]) -> Route {
@@ -110,13 +114,6 @@ final class Dispatcher {
             let shard = try await shard(index)
             if shard.replicas.contains(where: { $0.name == node.configuration.name }) { try await shard.takeSnapshot() }
         }
-    }
-
-    /// Answers the first of some reads from this node's replicas, and returns their number.
-    func answerLocally(_ reads: [(command: Command, words: [ByteString])], in database: Int, to reply: inout Reply)
-        -> Int
-    {
-        reader.answer(reads, in: database, owners: owners, to: &reply)
     }
 
     /// Makes one attempt to run a request as an update. Returns false, and does nothing, before the first call of the shard.
@@ -163,7 +160,7 @@ final class Dispatcher {
         // Finding the shard takes a query, which would wait for its whole deadline even if the client has given up.
         try checkContact()
         let shard = try await shard(index)
-        // One batch is written to the disks while another runs, and a third is being collected.
+        // One full batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
             [unowned self] requests, callers in
             try await update(of: requests.count) { isAtLimit in

@@ -17,6 +17,8 @@ struct CommandParser {
     private static let reservedWordsMax = 1024
     /// The most bytes of a header before its line ends. So few digits cannot overflow.
     private static let headerBytesMax = 18
+    /// The most bytes of a key in ``takeGets(from:while:)``, during which a poller may wait.
+    private static let shortKeyBytesMax = 1024
 
     /// False while the client may send only short commands.
     var isAuthenticated = true
@@ -53,6 +55,32 @@ struct CommandParser {
         return exchange(&words, with: [])
     }
 
+    /// Passes the keys of the whole `GET` commands at the start of `input` to `answer`, and takes each command for which that returns true.
+    /// Unlike ``next(from:)``, this needs no memory.
+    func takeGets(from input: inout ByteBuffer, while answer: (ByteString) -> Bool) {
+        guard missing == 0 else { return }
+        input.readWithUnsafeReadableBytes { bytes in
+            var taken = 0
+            while let (key, length) = Self.get(atStartOf: UnsafeRawBufferPointer(rebasing: bytes[taken...])),
+                answer(key)
+            {
+                taken += length
+            }
+            return taken
+        }
+    }
+
+    /// Returns the key and the length of a whole `GET` with a short key; nil for any other bytes.
+    private static func get(atStartOf bytes: UnsafeRawBufferPointer) -> (key: ByteString, length: Int)? {
+        func begins(with text: StaticString) -> Bool { text.withUTF8Buffer { bytes.starts(with: $0) } }
+        guard begins(with: "*2\r\n$3\r\nGET\r\n$") || begins(with: "*2\r\n$3\r\nget\r\n$") else { return nil }
+        let keyHeader = 13
+        let (count, headerEnd) = number(atStartOf: UnsafeRawBufferPointer(rebasing: bytes[keyHeader...]))
+        let start = keyHeader + headerEnd + 2
+        guard let count, (0...shortKeyBytesMax).contains(count), start + count + 2 <= bytes.count else { return nil }
+        return (ByteString(copying: UnsafeRawBufferPointer(rebasing: bytes[start..<start + count])), start + count + 2)
+    }
+
     private mutating func word(from input: inout ByteBuffer) throws(CommandError) -> ByteString? {
         guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self) else { return nil }
         guard first == UInt8(ascii: "$") else { throw Self.error("expected '$', got '\(Unicode.Scalar(first))'") }
@@ -76,22 +104,25 @@ struct CommandParser {
     private static func header(of input: ByteBuffer, named name: StaticString) throws(CommandError) -> (
         number: Int, length: Int
     )? {
-        let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
-            let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
-            let firstDigit = isNegative ? 2 : 1
-            var number = 0
-            var end = firstDigit
-            while end < min(bytes.count, headerBytesMax), case let digit = bytes[end] &- UInt8(ascii: "0"), digit < 10 {
-                number = number * 10 + Int(digit)
-                end += 1
-            }
-            let isComplete = end > firstDigit && end < bytes.count && bytes[end] == UInt8(ascii: "\r")
-            guard isComplete else { return (nil, end) }
-            return (isNegative ? -number : number, end)
-        }
+        let (number, end) = input.withUnsafeReadableBytes(Self.number(atStartOf:))
         guard end + 2 <= input.readableBytes else { return nil }
         guard let number else { throw error("invalid \(name) length") }
         return (number, end + 2)
+    }
+
+    /// Returns the number in a header, or nil if the header is malformed or incomplete, and the offset after the digits.
+    private static func number(atStartOf bytes: UnsafeRawBufferPointer) -> (number: Int?, end: Int) {
+        let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
+        let firstDigit = isNegative ? 2 : 1
+        var number = 0
+        var end = firstDigit
+        while end < min(bytes.count, headerBytesMax), case let digit = bytes[end] &- UInt8(ascii: "0"), digit < 10 {
+            number = number * 10 + Int(digit)
+            end += 1
+        }
+        let isComplete = end > firstDigit && end < bytes.count && bytes[end] == UInt8(ascii: "\r")
+        guard isComplete else { return (nil, end) }
+        return (isNegative ? -number : number, end)
     }
 
     private static func line(from input: inout ByteBuffer) throws(CommandError) -> [ByteString]? {

@@ -21,6 +21,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private static let finishTimeout = TimeAmount.seconds(60)
     /// The largest buffer for replies that is kept for the next command. An idle connection must take little memory.
     private static let keptReplyBytesMax = 1 << 14
+    /// The connections that wait in ``flushSoon()``.
+    private static var unflushed: Deque<Connection> = []
 
     let channel: any Channel
     @exclusivity(unchecked) var parser = CommandParser()
@@ -82,7 +84,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
             return .end
         }
         if hasRoom { needsInput = true }
-        flush()
+        flushSoon()
         resumeReading()
         return .nothingYet
     }
@@ -91,6 +93,12 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private func noteProgress() {
         progress.send()
         RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { self.onInput?() } }
+    }
+
+    /// Lets `answer` reply to the `GET` commands that come next, until it returns false.
+    func answerGets(_ answer: (ByteString, inout Reply) -> Bool) {
+        guard parsed.isEmpty, protocolError == nil, !isStopping, unsentBytes < Self.outputBytesMax else { return }
+        parser.takeGets(from: &input) { answer($0, &reply) }
     }
 
     /// Returns the next command if it has arrived.
@@ -139,6 +147,16 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         if !isMuted { send(reply.bytes) }
         reply.bytes.removeAll(keepingCapacity: reply.bytes.capacity <= Self.keptReplyBytesMax)
         account()
+    }
+
+    /// Flushes after all ready sockets are read. A client with many connections is then woken once, and not for each reply.
+    private func flushSoon() {
+        guard !reply.bytes.isEmpty else { return account() }
+        Self.unflushed.append(self)
+        guard Self.unflushed.count == 1 else { return }
+        RedisLoop.eventLoop.execute {
+            RedisLoop.assumeIsolated { while let next = Self.unflushed.popFirst() { next.flush() } }
+        }
     }
 
     /// Sends bytes ahead of ``reply``.
@@ -234,9 +252,10 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         }
         needsInput = false
         lastInput = .now()
-        onInput?()
         account()
     }
+
+    func channelReadComplete(context: ChannelHandlerContext) { onInput?() }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event as? ChannelEvent == .inputClosed { noteEnd() }

@@ -32,6 +32,8 @@ struct Pipeline {
     private var bytes = 0
     private var isInTransaction = false
     private var takesTransactions: Bool
+    /// False for a subscriber, whose own message must follow the reply.
+    private let takesPublications: Bool
     /// False after a command whose reply or whose values should not pass through the logs.
     private var mayChangeShard: Bool
 
@@ -45,7 +47,8 @@ struct Pipeline {
         let connection = session.connection
         let dispatcher = session.server.dispatcher
         takesTransactions = session.watched.isEmpty
-        mayChangeShard = dispatcher.hasFewWriters
+        mayChangeShard = dispatcher.hasFewWriters && session.refusedCount == 0
+        takesPublications = session.subscriber.topics.isEmpty
         var next: [ByteString]? = first
         while let words = next {
             commands.append(words)
@@ -66,6 +69,7 @@ struct Pipeline {
 
     /// Notes the last of ``commands``. Returns false if the pipeline must end before that command.
     private mutating func add(_ command: Command, _ words: [ByteString], _ dispatcher: Dispatcher) -> Bool {
+        guard takesPublications || !command.flags.contains(.publishes) else { return false }
         guard command.joinsPipelines ? addKeys(of: command, words, dispatcher) : addNodeCommand(command, words) else {
             return false
         }

@@ -5,11 +5,26 @@ import LockstepStore
 extension Session {
     /// The most commands whose keys are looked up at one moment.
     private static let readsMax = 64
+    private static let get = Command.all.first { $0.name == "get" }
 
     /// An attempt to send a request, which was made without a task.
     struct Attempt {
         let caller: Caller
         let result: Result<Response, any Error>
+    }
+
+    /// Answers the plain `GET` commands that come next, straight from the input.
+    func answerGets() {
+        let reader = server.dispatcher.reader
+        var count = 0
+        connection.answerGets { [database] name, reply in
+            guard count < Self.readsMax, reader.get(Key(name, in: database), to: &reply) else { return false }
+            count += 1
+            return true
+        }
+        reader.finish()
+        server.commandCount += count
+        if count > 0 { lastCommand = Self.get }
     }
 
     /// Answers a read, and those that follow it, from this node's replicas. Returns false if the first read needs a query.
@@ -24,7 +39,7 @@ extension Session {
             }
             reads.append((command, next))
         }
-        let count = server.dispatcher.answerLocally(reads, in: database, to: &connection.reply)
+        let count = server.dispatcher.reader.answer(reads, in: database, to: &connection.reply)
         server.commandCount += count
         if count < reads.count { connection.putBack(reads[max(1, count)...].map(\.words)) }
         return count > 0
@@ -54,7 +69,7 @@ extension Session {
                 request, by: pipeline.shard.map { .shard($0) } ?? .keys(positions(of: request)), flags: pipeline.flags,
                 after: attempt)
             guard response.count > 0 else {
-                // The shards cannot take the commands together.
+                refusedCount = pipeline.commands.count
                 connection.putBack(pipeline.commands.dropFirst())
                 return await run(pipeline.commands[0])
             }
@@ -69,6 +84,7 @@ extension Session {
     private func finish(_ pipeline: Pipeline, with response: Response, _ receivers: [Topic: Int] = [:]) {
         if response.count < pipeline.commands.count { connection.putBack(pipeline.commands[response.count...]) }
         server.commandCount += response.count
+        refusedCount = max(0, refusedCount - response.count)
         database = pipeline.database(after: response.count) ?? database
         noteWatched(response.watched ?? [])
         var start = 0

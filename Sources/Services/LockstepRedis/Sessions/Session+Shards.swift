@@ -27,10 +27,11 @@ extension Session {
 
     /// Watches keys of several shards. Their versions need not be of one moment, because `EXEC` compares each of them.
     private func watchEach(_ keys: ArraySlice<ByteString>) async throws {
-        for key in keys {
-            let route = server.dispatcher.route(for: [key.keyPosition])
-            noteWatched(try await perform(request([["watch", key]]), by: route, asUpdate: false).watched ?? [])
+        var watched: [WatchedKey] = []
+        for (shard, keys) in Dictionary(grouping: keys, by: { server.dispatcher.owner(of: $0.keyPosition) }) {
+            watched += try await perform(request([["watch"] + keys]), by: .shard(shard), asUpdate: false).watched ?? []
         }
+        noteWatched(watched)
         reply.ok()
     }
 

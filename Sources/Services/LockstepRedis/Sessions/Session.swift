@@ -46,10 +46,12 @@ final class Session {
     var database = 0
     /// The values of `CLIENT SETNAME` and `CLIENT SETINFO`, by their names in `CLIENT LIST`.
     var labels: [String: String] = [:]
-    private(set) var lastCommand: Command?
+    @exclusivity(unchecked) var lastCommand: Command?
     var transaction: Transaction?
     var watched: [WatchedKey] = []
     var waiter: Waiters.Waiter?
+    /// The number of the next commands that the shards have refused to take together.
+    var refusedCount = 0
     /// True after `QUIT`.
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
@@ -125,12 +127,13 @@ final class Session {
 
     /// True if the next commands need no check, and get their replies as the shards write them.
     private var isInUsualMode: Bool {
-        let hasPlainReplies = !connection.isMuted && !skipsNextReply && subscriber.topics.isEmpty
+        let hasPlainReplies = !connection.isMuted && !skipsNextReply && !isInSubscribedMode
         return hasPlainReplies && isAuthenticated && transaction == nil && !server.isPaused
     }
 
     /// Returns the next command, or ends the turn.
     private func nextCommandOfTurn() -> [ByteString]? {
+        if isInUsualMode, !isLeaving { answerGets() }
         if connection.reply.bytes.count > Self.unflushedBytesMax { connection.flush() }
         switch isLeaving ? .end : connection.nextInput() {
         case .command(let words) where .now() < turnEnd: return words

@@ -13,7 +13,7 @@ final class Interpreter {
     }
 
     /// The ``Keyspace/work`` from which the later commands of a call are left to the next call. Replies of 4 MiB count as much.
-    private static let usualWork = 4 << 20
+    static let usualWork = 4 << 20
     /// The work, of about a minute, at which a command is refused. Only a single command or a transaction can get that far.
     private static let workMax = 1 << 32
     /// The most elements that a command with a negative count may repeat. Each takes memory before the reply's limit applies.

@@ -8,11 +8,15 @@ package final class LocalReader {
     private static let keysMax = 1024
     /// The ``Keyspace/work`` after which the further commands are left to the next read.
     private static let usualWork = 1 << 16
+    /// The size of the longest value that is copied while its poller waits.
+    private static let shortBytesMax = 4096
 
     private let shards = ShardReader(StoreShard.entry)
     private let interpreter: Interpreter
     /// For each command of a read, the end of its entries.
     @exclusivity(unchecked) private var ends: [Int] = []
+    /// The shard of each slot; empty if shard 0 has all slots.
+    @exclusivity(unchecked) package var owners: [Int16] = []
 
     package init() throws {
         interpreter = try Interpreter()
@@ -23,11 +27,27 @@ package final class LocalReader {
 
     package func add(_ shard: CommandRunner.Shard, at index: Int) { shards.add(shard.handle, at: index) }
 
+    /// Answers a `GET` of a short string or of an absent key, which takes half as long without the interpreter. Returns false for any
+    /// other `GET`. The caller must call ``finish()`` after a few of them.
+    package func get(_ key: Key, to reply: inout Reply) -> Bool {
+        guard let stored = entry(of: key) else { return false }
+        guard let entry = stored else {
+            reply.null()
+            return true
+        }
+        guard case .string(let bytes) = entry.value, bytes.count <= Self.shortBytesMax,
+            entry.deadline == Entry.noDeadline || entry.deadline > time.milliseconds
+        else { return false }
+        bytes.withBytes { reply.string(bytes: $0) }
+        return true
+    }
+
+    /// Lets the pollers go on.
+    package func finish() { shards.finish() }
+
     /// Answers the first of some commands, all of which must be ``Command/isPlainRead``, and returns their number.
-    ///
-    /// - Parameter owners: The shard of each slot; empty if shard 0 has all slots.
     package func answer(
-        _ commands: [(command: Command, words: [ByteString])], in database: Int, owners: [Int16], to reply: inout Reply
+        _ commands: [(command: Command, words: [ByteString])], in database: Int, to reply: inout Reply
     ) -> Int {
         let keys = interpreter.keys
         guard let fetched = keys.fetched else { return 0 }
@@ -36,12 +56,13 @@ package final class LocalReader {
             ends.removeAll(keepingCapacity: true)
         }
         for (command, words) in commands {
-            guard command.allKeys(in: words, satisfy: { fetch(Key($0, in: database), owners, into: fetched) }) else {
+            guard command.allKeys(in: words, satisfy: { fetch(Key($0, in: database), into: fetched) }) else {
                 break
             }
             ends.append(fetched.entries.count)
         }
-        keys.time = max(shards.finish(), .present)
+        keys.time = time
+        finish()
         keys.work = 0
         interpreter.random = UpdateRandom(seed: Reading(at: keys.time).seed)
         swap(&reply, &interpreter.reply)
@@ -59,12 +80,17 @@ package final class LocalReader {
         return ends.count
     }
 
-    private func fetch(_ key: Key, _ owners: [Int16], into fetched: FetchedEntries) -> Bool {
+    private var time: Timestamp { max(shards.time, .present) }
+
+    /// Returns nil if the key cannot be read here now, and a nil entry if the key is absent.
+    private func entry(of key: Key) -> Entry?? {
         let position = owners.isEmpty ? nil : key.keyPosition
         let shard = position.map { Int(owners[$0.slot]) } ?? 0
-        guard fetched.entries.count < Self.keysMax,
-            let entry = shards.value(of: key, at: position ?? key.keyPosition, inShard: shard)
-        else { return false }
+        return shards.value(of: key, at: position ?? key.keyPosition, inShard: shard)
+    }
+
+    private func fetch(_ key: Key, into fetched: FetchedEntries) -> Bool {
+        guard fetched.entries.count < Self.keysMax, let entry = entry(of: key) else { return false }
         fetched.entries.append((key.name, entry))
         return true
     }

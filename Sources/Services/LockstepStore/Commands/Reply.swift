@@ -71,9 +71,13 @@ package struct Reply: Sendable {
 
     package mutating func string(_ string: ByteString?) {
         guard let string else { return null() }
+        string.withBytes { self.string(bytes: $0) }
+    }
+
+    mutating func string(bytes string: UnsafeRawBufferPointer) {
         guard bytes.count + string.count <= Self.bytesMax else { return isTruncated = true }
         line("$", string.count)
-        string.withBytes { bytes.append(contentsOf: $0) }
+        bytes.append(contentsOf: string)
         endLine()
     }
 

@@ -349,13 +349,14 @@ extension StoreShard: CallSplitter {
             case let requests = try call.argument() as [Request], requests.count == 1,
             let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit)
         else { return nil }
-        guard let settings else { throw SettingsMissing() }
+        guard var settings else { throw SettingsMissing() }
+        settings.subscriptions.removeAll { !split.keys.contains(where: $0.covers) }
         var request = requests[0]
         request.commands = CommandList([])
         request.watched?.removeAll()
-        let time = isQuery ? max(context.now, (try call.argument() as Reading).time) : context.now
+        let reading = isQuery ? try call.argument() as Reading : nil
         let header = SplitRequest.Header(
-            request: request, reading: Reading(at: time), isQuery: isQuery,
+            request: request, seed: reading?.seed ?? context.random.next(), reading: reading,
             isNested: request.watched != nil || split.rule.count > 1, settings: settings)
         return try SplitCall(
             header: WireWriter.bytes(of: header), rule: WireWriter.bytes(of: split.rule), parts: split.parts)
@@ -373,17 +374,19 @@ extension StoreShard: CallSplitter {
         return try SplitCall.Decision(returning: [response], replacing: decision.replacements)
     }
 
-    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
+    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
         let header: SplitRequest.Header = try WireReader.value(in: header)
-        adopt(header.settings)
-        try withKeyspace(for: header) { interpreter.perform(parts, $0) }
+        let own = settings
+        settings = own ?? header.settings
+        defer { settings = own }
+        try withKeyspace(for: header) { interpreter.perform(parts, $0, at: time) }
     }
 
     private func withKeyspace<Result>(for header: SplitRequest.Header, _ body: (SplitRequest.Header) throws -> Result)
         throws -> Result
     {
         interpreter.level = context.level
-        return try withKeyspace(header.isQuery ? header.reading : nil, in: header.request.database) { _, _ in
+        return try withKeyspace(header.reading, in: header.request.database) { _, _ in
             try body(header)
         }
     }

@@ -23,9 +23,10 @@ extension Interpreter {
     }
 
     /// Runs some parts for good. They meet no limit, because their rehearsal has met none.
-    func perform(_ parts: SlotBytes, _ header: SplitRequest.Header) {
+    func perform(_ parts: SlotBytes, _ header: SplitRequest.Header, at time: Timestamp) {
         // The commands keep the time of their rehearsal, but their versions must be later than the shard's last update.
         keys.state.lastVersion = max(keys.state.lastVersion, keys.time.nanoseconds)
+        keys.time = time
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             keys.work = 0
             _ = run(part, in: slot, header)
@@ -34,12 +35,17 @@ extension Interpreter {
 
     private func run(_ part: [UInt8], in slot: Int, _ header: SplitRequest.Header) -> SplitRequest.Report {
         begin(header.request)
-        keys.time = header.reading.time
-        random = UpdateRandom(seed: StableHash.mix(header.reading.seed, UInt64(slot)))
+        random = UpdateRandom(seed: StableHash.mix(header.seed, UInt64(slot)))
         isNested = header.isNested
         defer { isNested = false }
         var report = SplitRequest.Report()
+        // The commands of a pipeline can run one by one, so that other clients get their turn.
+        let isPipeline = header.isNested && header.request.watched == nil
         for words in CommandList(bytes: part) {
+            guard !isPipeline || keys.work < Self.usualWork else {
+                report.limit = CommandError.tooMuchWork.text
+                break
+            }
             let start = reply.bytes.count
             do {
                 try runPiece(words)

@@ -40,7 +40,7 @@ struct SplitDecision {
         } catch {
             refuse(rule, because: error)
         }
-        if header.isQuery { discardAll() }
+        if header.reading != nil { discardAll() }
         for (slot, report) in reports where replacements[slot]?.isEmpty != true {
             for notice in report.notices ?? [] { interpreter.announce(notice) }
         }
@@ -90,7 +90,7 @@ struct SplitDecision {
         if let error = replies.first(where: \.isError) { return write(error) }
         switch spread {
         case .same: return write(replies[0])
-        case .sum: return interpreter.reply.integer(replies.reduce(0) { $0 + $1.number })
+        case .sum: return interpreter.reply.integer(replies.reduce(0) { $0 &+ $1.number })
         case .streams where header.request.usesRESP3: interpreter.reply.map(replies.count)
         default: interpreter.reply.array(replies.count)
         }
@@ -136,7 +136,7 @@ struct SplitDecision {
         let namesEnds = words.count >= 5
         let fromHead = namesEnds && words[3].uppercased == "LEFT"
         let toHead = !namesEnds || words[4].uppercased == "LEFT"
-        let element = replies[0].afterFirstLine.part(0..<replies[0].number)
+        let element = replies[0].afterFirstLine.withoutLineEnd
         replace(slots[0], by: [fromHead ? "lpop" : "rpop", words[1]])
         replace(slots[1], by: [toHead ? "lpush" : "rpush", words[2], element])
         write(replies[0])
@@ -171,6 +171,8 @@ extension ByteString {
 
     /// The number in the first line; 0 if that line has none.
     fileprivate var number: Int { firstLineEnd > 1 ? part(1..<firstLineEnd).integer ?? 0 : 0 }
+
+    fileprivate var withoutLineEnd: ByteString { part(0..<Swift.max(count - 2, 0)) }
 
     fileprivate var afterFirstLine: ByteString { part(Swift.min(firstLineEnd + 2, count)..<count) }
 }

@@ -7,11 +7,12 @@ struct SplitRequest {
     struct Header: Codable, Sendable {
         /// The request without its commands and its watched keys.
         var request: Request
-        let reading: Reading
-        let isQuery: Bool
+        let seed: UInt64
+        /// Nil for an update.
+        let reading: Reading?
         /// True unless the request is a single command, which may block.
         let isNested: Bool
-        /// A slot may move to a shard that has no settings yet.
+        /// The settings that concern the request. A slot may move to a shard that has no settings yet.
         let settings: Settings
     }
 
@@ -67,6 +68,7 @@ struct SplitRequest {
     private(set) var rule = Rule()
     /// The commands of each slot. Each command has its database as its first word.
     private var commands: [Int: [[ByteString]]] = [:]
+    private(set) var keys: [Key] = []
     private var database: Int
 
     var parts: SlotBytes { commands.mapValues { CommandList($0).bytes } }
@@ -99,6 +101,8 @@ struct SplitRequest {
             rule.steps.append(step)
             if isAtMemoryLimit, command.flags.contains(.grow) { rule.isOutOfMemory = true }
         }
+        // A rehearsal would take the memory that is lacking.
+        if rule.isOutOfMemory { commands = [:] }
     }
 
     private mutating func step(for command: Command, _ words: [ByteString], isAlone: Bool) -> Step? {
@@ -108,7 +112,9 @@ struct SplitRequest {
             database = command.selectedDatabase(in: words) ?? database
             return .run(words)
         }
-        if keys.dropFirst().allSatisfy({ $0.keyPosition.slot == first.keyPosition.slot }) {
+        self.keys += keys.map { Key($0, in: database) }
+        let slot = first.keyPosition.slot
+        if keys.dropFirst().allSatisfy({ $0.keyPosition.slot == slot }) {
             return isAlone ? nil : .forward(slot: add((first, words), in: database))
         }
         guard let (spread, pieces) = Spread.of(command, words), spread.isUnconditional || isAlone else { return nil }

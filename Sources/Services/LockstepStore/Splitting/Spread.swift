@@ -16,6 +16,9 @@ enum Spread: Int, Codable, Sendable {
     /// A command of one key, with that key.
     typealias Piece = (key: ByteString, words: [ByteString])
 
+    /// The most bytes of the options that each piece repeats, with one more byte for each word.
+    private static let repeatedBytesMax = 1024
+
     /// True if each piece runs whatever the other pieces find, so that further commands may follow in the same transaction.
     var isUnconditional: Bool { self == .sum || self == .elements || self == .same }
 
@@ -23,17 +26,22 @@ enum Spread: Int, Codable, Sendable {
     static func of(_ command: Command, _ words: [ByteString]) -> (spread: Spread, pieces: [Piece])? {
         let keys = command.keys(in: words)
         let name = words[0]
+        func isShort(_ options: ArraySlice<ByteString>) -> Bool {
+            options.reduce(0) { $0 + $1.count + 1 } <= repeatedBytesMax
+        }
         switch command.name {
         case "del", "unlink", "exists", "touch": return (.sum, keys.map { ($0, [name, $0]) })
         case "mget": return (.elements, keys.map { ($0, [name, $0]) })
         case "mset" where !words.count.isMultiple(of: 2):
             return (.same, words[1...].pairs.map { ($0, [name, $0, $1]) })
         case "blpop", "brpop", "bzpopmin", "bzpopmax":
+            guard isShort(words.suffix(1)) else { return nil }
             return (.firstPop, keys.map { ($0, [name, $0, words[words.count - 1]]) })
         case "lmpop", "blmpop", "zmpop", "bzmpop":
             guard case .counted(let index, _) = command.keys, words[index].integer == keys.count else { return nil }
             let before: [ByteString] = words[..<index] + ["1"]
             let options = words[(index + 1 + keys.count)...]
+            guard options.count <= 3, isShort(before + options) else { return nil }
             return (.firstPop, keys.map { ($0, before + [$0] + options) })
         case "lmove", "blmove", "rpoplpush", "brpoplpush":
             // A rotation finds the element, and a push finds a wrong type. The decision replaces both.
@@ -44,6 +52,7 @@ enum Spread: Int, Codable, Sendable {
             return (.setMove, removal + [(keys[1], ["sadd", keys[1], words[3]])])
         case "xread", "xreadgroup":
             let options = Array(words.dropLast(2 * keys.count))
+            guard options.count <= 10, isShort(options[...]) else { return nil }
             return (.streams, zip(keys, words.suffix(keys.count)).map { ($0, options + [$0, $1]) })
         default: return nil
         }

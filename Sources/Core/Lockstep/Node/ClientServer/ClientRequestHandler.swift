@@ -13,39 +13,28 @@ package struct ClientRequestHandler: Sendable {
 
     typealias Reply = @Sendable (ClientMessage) -> Void
 
-    /// The result of an attempt to begin a request without a task.
-    enum Attempt {
-        case answered(ClientMessage)
-        /// The reply follows on another thread.
-        case begun
-        /// The request has not begun, because it may have to wait.
-        case needsTask
-    }
-
-    /// Begins a short update or query on this thread, unless it would have to wait.
+    /// Begins a short update or query without a task. Returns false, and does nothing, if the request may have to wait.
     ///
-    /// - Parameter isAlone: True if no other request is likely to follow. This thread then turns the poller's loop if it can.
-    func attempt(
-        _ request: ClientRequest, as number: UInt64, through channel: CallChannel, isAlone: Bool,
-        _ reply: @escaping Reply
-    ) throws -> Attempt {
-        guard !mayLackState(channel) else { return .needsTask }
+    /// The calling thread never runs the actor's code, because a method that hangs would then keep the node from leaving.
+    func beginAtOnce(
+        _ request: ClientRequest, as number: UInt64, through channel: CallChannel, _ reply: @escaping Reply
+    ) throws -> Bool {
+        guard !mayLackState(channel) else { return false }
         switch request {
         case .query(let call):
             try ask(call, at: nil, number, reply)
-            return .begun
+            return true
         case .update(_, let id, let timeout, let method, let baggage, let arguments)
         where !channel.queue.throttle.isClosed:
             try checkCalls(arguments, of: method, channel)
             let deadline = channel.deadline(forClientWith: timeout, bytes: arguments.count)
             let sent = try channel.queue.trySend(
                 .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
-                for: isAlone ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline))
-            guard let sent else { return .needsTask }
-            if sent.isAnswered { return .answered(.outcome(number, of: sent)) }
+                for: .pipelining(deadline: deadline))
+            guard let sent else { return false }
             sent.whenAnswered { reply(.outcome(number, of: sent)) }
-            return .begun
-        default: return .needsTask
+            return true
+        default: return false
         }
     }
 

@@ -34,8 +34,6 @@ package final class ClientServerLoop: SocketLoop {
     private var drained: PendingReply?
     private var hasMajority = true
     private lazy var lender = LoopLender(self)
-    /// The number of requests in the present turn.
-    private var requestsOfTurn = 0
 
     private var valueLimit: ValueLimit { handler.registry.parts.limit }
 
@@ -67,7 +65,6 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     package func finishTurn() {
-        if exchange(&requestsOfTurn, with: 0) > 0 { sockets.pollTime = Self.pollTime }
         if let drained, sockets.links.allSatisfy({ $0.unanswered == 0 }) { drained.succeed(()) }
     }
 
@@ -136,15 +133,10 @@ package final class ClientServerLoop: SocketLoop {
                 send(.replicas(request.group, queue.replicas.map(\.incarnation)), on: guest)
             }
             let isLong = request.argumentBytes > ControlLimit.payloadBytesMax
-            requestsOfTurn += 1
-            if !isLong, guest.queuedJobs.count.load(ordering: .acquiring) == 0 {
-                let isAlone = requestsOfTurn == 1 && guest.unanswered == 1
-                switch try handler.attempt(request, as: number, through: channel, isAlone: isAlone, replying(to: guest))
-                {
-                case .answered(let message): return reply(message, to: guest)
-                case .begun: return
-                case .needsTask: break
-                }
+            sockets.pollTime = Self.pollTime
+            let isNext = guest.queuedJobs.count.load(ordering: .acquiring) == 0
+            if isNext, !isLong, try handler.beginAtOnce(request, as: number, through: channel, replying(to: guest)) {
+                return
             }
             guest.queuedJobs.count.add(1, ordering: .relaxed)
             let isPassing = !guest.longRequests.isEmpty && !isLong && request.orderedSession == nil

@@ -61,7 +61,7 @@ package final class SendQueue: Sendable {
         package static func pipelining(deadline: Int64) -> Caller { Caller(interest: .later, deadline: deadline) }
 
         /// A task that waits for the outcome at once. It turns the poller's loop itself if it can.
-        package static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
+        static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
     }
 
     package struct State: ~Copyable {

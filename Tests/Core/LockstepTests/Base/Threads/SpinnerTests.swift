@@ -2,6 +2,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 @testable import LockstepEngine
 
 /// Spinning depends on the host and on other claims to its cores. These tests check properties that hold either way.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lockstep
+@testable import LockstepBase
 @testable import LockstepEngine
 
 @Suite("The yield policy")
