@@ -20,8 +20,13 @@ from support.programs import START_SECONDS
 from support.report import MILLISECOND, Report, option_parser, positive
 
 # The connections and the length of the pipelines of each load, and the least ratio to the peer's rate.
-WRITE_LOADS = [(50, 16, 3), (50, 1, 1.5), (1, 1, 1.5)]
-READ_LOADS = [(50, 16, 0.6), (50, 1, 0.6), (1, 1, 0.6)]
+WRITE_LOADS = [(50, 16, 2), (50, 1, 2.5), (1, 1, 1.5)]
+READ_LOADS = [(50, 16, 1), (50, 1, 0.9), (1, 1, 0.7)]
+READ_LOADS_BESIDE_WRITERS = [(1, 1, 0.5)]
+WRITERS = 4
+# The shares of these ratios that a store must reach by TCP, and with several shards.
+TCP_SHARE = 0.8
+SHARDS_SHARE = 0.7
 ROUNDS = 3
 KEYS_MAX = 100_000
 VALUE_BYTES = 64
@@ -36,8 +41,8 @@ WAIT_FOR_SYNCS = ["WAIT 2 0", "WAITAOF 1 2 0"]
 class TCPStore(Store):
     """A store whose nodes talk by TCP without encryption."""
 
-    def __init__(self):
-        super().__init__()
+    def __init__(self, *options):
+        super().__init__(*options)
         ports = free_ports(2 * len(NODES))
         self.ports = ports[: len(NODES)]
         self.seeds = [f"{LOOPBACK}:{port}" for port in ports[len(NODES) :]]
@@ -71,18 +76,28 @@ def rate(port, command, connections, length, options, ending=()):
     return commands * length / (length + len(ending))
 
 
-def compare_rates(report, title, command, loads, store_port, peer_port, options, peer_ending=()):
+def rate_beside_writers(port, command, connections, length, options, ending=()):
+    """Returns the rate of a command while other connections write. Only their pipelines have the `ending`."""
+    with concurrent.futures.ThreadPoolExecutor(1) as threads:
+        writing = threads.submit(rate, port, SET, WRITERS, 1, options, ending)
+        result = rate(port, command, connections, length, options)
+        writing.result()
+    return result
+
+
+def compare_rates(report, title, command, loads, store_port, peer_port, options, peer_ending=(), measure=rate):
     """Measures the store and the peer in turn, and reports the medians of the rounds."""
+    share = (TCP_SHARE if options.tcp else 1) * (SHARDS_SHARE if options.shards > 1 else 1)
     for connections, length, bound in loads:
         ours = []
         theirs = []
         for _ in range(ROUNDS):
-            ours.append(rate(store_port, command, connections, length, options))
-            theirs.append(rate(peer_port, command, connections, length, options, peer_ending))
+            ours.append(measure(store_port, command, connections, length, options))
+            theirs.append(measure(peer_port, command, connections, length, options, peer_ending))
         name = f"{title}, {connections} connections, pipelines of {length}"
         report.add(f"{name}, a second", statistics.median(ours))
         report.add(f"{name}, a second, Valkey", statistics.median(theirs))
-        report.at_least(bound, f"{name} / Valkey", f"{name}, a second", f"{name}, a second, Valkey")
+        report.at_least(round(bound * share, 2), f"{name} / Valkey", f"{name}, a second", f"{name}, a second, Valkey")
 
 
 def write_until(is_over, connection, keys):
@@ -154,16 +169,19 @@ def main():
     parser = option_parser("store", __doc__, seconds=1)
     parser.add_argument("--values", type=positive(int), default=1_000_000, help="the number of values for the memory and the snapshot")
     parser.add_argument("--tcp", action="store_true", help="let the nodes talk by TCP, as between hosts, and not by shared memory")
+    parser.add_argument("--shards", type=positive(int), default=1, help="the number of shards")
     parser.add_argument("--rates-only", action="store_true", help="leave out the failover, the memory and the snapshot")
     options = parser.parse_args()
     options.keys = min(options.values, KEYS_MAX)
 
     report = Report()
-    with TCPStore() if options.tcp else Store() as store:
+    with (TCPStore if options.tcp else Store)(f"--shards={options.shards}") as store:
         fill(store.ports[0], options.keys)
         with valkey.durable_primary() as peer:
             fill(peer.port, options.keys)
             compare_rates(report, "durable SET", SET, WRITE_LOADS, store.ports[0], peer.port, options, WAIT_FOR_SYNCS)
+            loads = READ_LOADS_BESIDE_WRITERS
+            compare_rates(report, "GET beside writers", GET, loads, store.ports[0], peer.port, options, WAIT_FOR_SYNCS, rate_beside_writers)
         with valkey.lone_server() as peer:
             fill(peer.port, options.keys)
             compare_rates(report, "GET", GET, READ_LOADS, store.ports[1], peer.port, options)

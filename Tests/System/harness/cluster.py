@@ -228,6 +228,13 @@ class StoreCluster(Cluster):
     def connect(self, node, timeout=40):
         return StoreClient(node, timeout)
 
+    def operate(self, node, line, check=True):
+        """Runs a `lockstep` command on the host of a node, and returns its exit code."""
+        with Process(node.host.command(LOCKSTEP, *line.split()), self.settings(node), self.folder / "commands.log") as process:
+            code = process.wait(40)
+        assert code == 0 or not check, f"`lockstep {line}` has failed: {process.output}"
+        return code
+
     def is_ready(self, node):
         code, _ = self._page(node, "/health/ready")
         return code == http.HTTPStatus.OK

@@ -11,8 +11,7 @@ import pytest
 from harness import faults
 from harness.cluster import PEER_PORT, StoreCluster
 from harness.load import PacedWriters
-from harness.processes import Process, run
-from harness.programs import LOCKSTEP
+from harness.processes import run
 from harness.waiting import repeating, until
 
 pytestmark = pytest.mark.isolated
@@ -39,13 +38,6 @@ class VariedCluster(StoreCluster):
 
     def connect(self, node, timeout=5):
         return super().connect(node, timeout)
-
-    def operate(self, node, line, check=True):
-        """Runs a `lockstep` command on the host of a node, and returns its exit code."""
-        with Process(node.host.command(LOCKSTEP, *line.split()), self.settings(node), self.folder / "commands.log") as process:
-            code = process.wait(40)
-        assert code == 0 or not check, f"`lockstep {line}` has failed: {process.output}"
-        return code
 
 
 class NamedCluster(VariedCluster):

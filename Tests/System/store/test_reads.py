@@ -15,7 +15,6 @@ import pytest
 
 from harness import faults
 from harness.cluster import StoreCluster
-from harness.processes import run_lockstep
 from harness.resp import Error
 
 # One transaction counts all keys of a set, so they are equal at each moment.
@@ -167,7 +166,7 @@ def stepped_clock(cluster, node, seconds):
 
 @contextlib.contextmanager
 def resized(cluster, node, shards):
-    run_lockstep(f"shards resize store --to {shards}", settings=cluster.settings(node), timeout=None)
+    cluster.operate(node, f"shards resize store --to {shards}")
     yield
 
 

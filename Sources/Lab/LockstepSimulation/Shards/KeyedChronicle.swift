@@ -14,7 +14,7 @@ distributed actor KeyedChronicle: SplitChronicle {
         publish(call)
         return keys.map { key in
             append(call, to: key)
-            return length(of: key) - 1
+            return lists[key, default: []].count - 1
         }
     }
 
@@ -36,9 +36,16 @@ distributed actor KeyedChronicle: SplitChronicle {
 
     @Query distributed func keys() -> [String] { Array(lists.keys) }
 
-    func length(of key: String) -> Int { lists[key]?.count ?? 0 }
+    func length(ofLocal key: String) throws -> Int { try withLocalKeys { _ in lists[key]?.count ?? 0 } }
 
-    func append(_ call: UInt64, to key: String) { lists[key, default: []].append(call) }
+    private func append(_ call: UInt64, to key: String) { lists[key, default: []].append(call) }
+
+    func append(_ call: UInt64, toLocal key: String) throws {
+        try withLocalKeys { _ in
+            append(call, to: key)
+            withOwner(key) { publish(call) }
+        }
+    }
 }
 
 /// The release to which a simulation upgrades its nodes.
@@ -58,7 +65,7 @@ enum SecondRelease {
             publish(call)
             return keys.map { key in
                 append(call, to: key)
-                return length(of: key) - 1
+                return latestFirst[key, default: []].count - 1
             }
         }
 
@@ -80,9 +87,16 @@ enum SecondRelease {
 
         @Query distributed func keys() -> [String] { Array(latestFirst.keys) }
 
-        func length(of key: String) -> Int { latestFirst[key]?.count ?? 0 }
+        func length(ofLocal key: String) throws -> Int { try withLocalKeys { _ in latestFirst[key]?.count ?? 0 } }
 
-        func append(_ call: UInt64, to key: String) { latestFirst[key, default: []].insert(call, at: 0) }
+        private func append(_ call: UInt64, to key: String) { latestFirst[key, default: []].insert(call, at: 0) }
+
+        func append(_ call: UInt64, toLocal key: String) throws {
+            try withLocalKeys { _ in
+                append(call, to: key)
+                withOwner(key) { publish(call) }
+            }
+        }
     }
 }
 

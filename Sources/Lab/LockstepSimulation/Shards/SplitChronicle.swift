@@ -5,13 +5,14 @@ import LockstepShards
 ///
 /// The header is the call, the rule has all keys, a part has the keys of one slot, and a report has the lengths of their lists.
 protocol SplitChronicle: CallSplitter {
-    func length(of key: String) -> Int
-    func append(_ call: UInt64, to key: String)
+    // Both methods use a key of this shard that no call has named.
+    func length(ofLocal key: String) throws -> Int
+    func append(_ call: UInt64, toLocal key: String) throws
 }
 
 private let addition = KeyedChronicle.schema.methods.first { $0.name == "add(_:to:)" }?.number
 
-extension SplitChronicle where Sharded: ShardedHandle<Self>, Change == UInt64 {
+extension SplitChronicle {
     static func footprint(of call: inout Delivery) -> KeyFootprint { .namedKeys }
 
     func split(_ call: inout Delivery) throws -> SplitCall? {
@@ -25,9 +26,7 @@ extension SplitChronicle where Sharded: ShardedHandle<Self>, Change == UInt64 {
     }
 
     func prepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
-        try withLocalKeys { _ in
-            try parts.mapValues { try WireWriter.bytes(of: (WireReader.value(in: $0) as [String]).map(length)) }
-        }
+        try parts.mapValues { try WireWriter.bytes(of: (WireReader.value(in: $0) as [String]).map(length)) }
     }
 
     func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision {
@@ -38,11 +37,8 @@ extension SplitChronicle where Sharded: ShardedHandle<Self>, Change == UInt64 {
 
     func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
         let call: UInt64 = try WireReader.value(in: header)
-        try withLocalKeys { _ in
-            for key in try parts.values.flatMap({ try WireReader.value(in: $0) as [String] }).sorted() {
-                append(call, to: key)
-                withOwner(key) { publish(call) }
-            }
+        for key in try parts.values.flatMap({ try WireReader.value(in: $0) as [String] }).sorted() {
+            try append(call, toLocal: key)
         }
     }
 }

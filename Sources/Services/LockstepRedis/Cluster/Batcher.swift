@@ -57,8 +57,8 @@ func withdrawing<Result: Sendable>(
     return try await task.value
 }
 
-/// Sends the inputs of many clients as one call. The inputs that arrive while a call is on its way form the next call. Only a full batch
-/// does not wait for that, because a call costs as much as dozens of its inputs.
+/// Sends the inputs of many clients as one call. Only a few calls are on their way at a time, and the inputs that arrive meanwhile form
+/// the next call.
 @RedisLoop
 final class Batcher<Input: Sendable, Output: Sendable> {
     /// Returns an output for each input.
@@ -74,7 +74,6 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     private let send: Send
     private var waiting: Deque<Entry> = []
-    private var waitingBytes = 0
     private let sendersMax: Int
     private let batchBytes: Int
     /// The number of tasks that send batches, each one batch at a time.
@@ -101,12 +100,11 @@ final class Batcher<Input: Sendable, Output: Sendable> {
     /// Does the same without a task. `completion` runs after this function has returned.
     func submit(_ input: Input, bytes: Int, for caller: Caller, completion: @escaping Completion) {
         waiting.append(Entry(input: input, bytes: bytes, caller: caller, completion: completion))
-        waitingBytes += bytes
         startSender()
     }
 
     private func startSender() {
-        guard !isStarting, senders < sendersMax, senders == 0 || waitingBytes >= batchBytes else { return }
+        guard !isStarting, senders < sendersMax else { return }
         isStarting = true
         senders += 1
         RedisLoop.start { await self.sendAll() }
@@ -114,7 +112,7 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     private func sendAll() async {
         isStarting = false
-        while senders == 1 || waitingBytes >= batchBytes, case let batch = takeBatch(), !batch.isEmpty {
+        while case let batch = takeBatch(), !batch.isEmpty {
             if !waiting.isEmpty { startSender() }
             do {
                 let outputs = try await send(batch.map(\.input), batch.map(\.caller))
@@ -131,7 +129,6 @@ final class Batcher<Input: Sendable, Output: Sendable> {
         var bytes = 0
         while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= batchBytes {
             waiting.removeFirst()
-            waitingBytes -= entry.bytes
             guard !entry.caller.hasGivenUp else {
                 entry.completion(.failure(CancellationError()))
                 continue

@@ -160,7 +160,7 @@ final class Dispatcher {
         // Finding the shard takes a query, which would wait for its whole deadline even if the client has given up.
         try checkContact()
         let shard = try await shard(index)
-        // One full batch is written to the disks while another runs, and a third is being collected.
+        // One batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
             [unowned self] requests, callers in
             try await update(of: requests.count) { isAtLimit in

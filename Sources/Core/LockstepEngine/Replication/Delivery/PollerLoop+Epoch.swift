@@ -59,10 +59,15 @@ extension PollerLoop {
 
     /// Lets the entries and the votes that `body` queues for some shards share their writes.
     private func gatherWrites(of changed: [Int], _ body: () -> Void) {
-        for shard in changed {
-            if let durable = shards.value[shard]?.value.durable { return durable.log.node.gather(body) }
+        if let log = log(of: changed) { log.gather(body) } else { body() }
+    }
+
+    /// Returns the node's log if any of some shards is durable.
+    func log(of some: some Sequence<Int>) -> NodeLog? {
+        for shard in some {
+            if let durable = shards.value[shard]?.value.durable { return durable.log.node }
         }
-        body()
+        return nil
     }
 
     /// Lets large messages be spread in the present view.

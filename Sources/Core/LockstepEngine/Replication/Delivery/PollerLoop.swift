@@ -212,10 +212,14 @@ package final class PollerLoop {
         if turnNear() { hasWorked = true }
         if !shards.value.changed.isEmpty {
             shards.value.beginTurn()
+            // The entries of all these shards share one sync.
+            let log = shards.value.turning.count > 1 ? log(of: shards.value.turning) : nil
+            log?.beginDeferring()
             for shard in shards.value.turning where turn(shard) {
                 shards.value.noteChanged(shard)
                 hasWorked = true
             }
+            log?.endDeferring()
             shards.value.endTurn()
         }
         takeDoorbells()

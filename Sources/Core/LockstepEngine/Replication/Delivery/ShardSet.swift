@@ -18,6 +18,8 @@ struct ShardSet: Sequence {
 
     var isEmpty: Bool { list.isEmpty }
 
+    var count: Int { list.count }
+
     /// Returns true if the set holds no shard other than `shard`.
     func isEmpty(but shard: Int) -> Bool { list.allSatisfy { $0 == shard } }
 

@@ -73,6 +73,8 @@ package final class NodeLog: Sendable {
         var isAsleep = false
         /// The number of threads that are queueing work which is to share a write.
         var gatherers = 0
+        /// The thread whose records do not wake the writing thread yet.
+        var deferringThread: UInt?
         /// True while the queue has only changes for which no caller and no member waits.
         var mayWait = false
         var isFillingSpare = false
@@ -217,9 +219,17 @@ package final class NodeLog: Sendable {
     /// Lets no write begin until ``releaseWrites()``.
     package func holdWrites() { state.withLock { $0.gatherers += 1 } }
 
-    package func releaseWrites() {
+    package func releaseWrites() { wake { $0.gatherers -= 1 } }
+
+    /// Lets the records of this thread begin no write until ``endDeferring()``. The work of other threads does not wait.
+    func beginDeferring() { state.withLock { $0.deferringThread = currentThread() } }
+
+    func endDeferring() { wake { $0.deferringThread = nil } }
+
+    /// Changes the state, and then wakes the writing thread if it has work.
+    private func wake(after change: (inout State) -> Void) {
         let mustWake = state.withLock { state in
-            state.gatherers -= 1
+            change(&state)
             guard !state.queue.isEmpty else { return false }
             return exchange(&state.isAsleep, with: false)
         }
@@ -230,7 +240,8 @@ package final class NodeLog: Sendable {
         let (ending, mustWake) = state.withLock { state in
             if state.ending == nil { state.queue.append(work) }
             state.mayWait = false
-            guard state.gatherers == 0 else { return (state.ending, false) }
+            let isDeferred = work.isAppend && state.deferringThread == currentThread()
+            guard state.gatherers == 0, !isDeferred else { return (state.ending, false) }
             return (state.ending, exchange(&state.isAsleep, with: false))
         }
         if mustWake { sleeper.wake() }
