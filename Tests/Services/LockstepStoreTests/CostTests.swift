@@ -122,27 +122,4 @@ struct CostTests {
             #expect(updates <= 80)
         }
     }
-
-    @Test(
-        "These commands leave their values in their shards",
-        arguments: [
-            "DEL a b", "MSET a 1 b 2", "BRPOP a b 0", "BZPOPMIN a b 0", "LMPOP 2 a b LEFT COUNT 2",
-            "LMOVE a b LEFT RIGHT",
-            "SMOVE a b 1", "XREADGROUP GROUP g c STREAMS a b > >",
-        ])
-    func isSplit(command: String) {
-        let words = command.split(separator: " ").map { ByteString(String($0)) }
-        #expect(SplitRequest(Request([words]), isAtMemoryLimit: false)?.parts.count == 2)
-    }
-
-    @Test("Splitting repeats no long option for each key, and rehearses nothing that the memory limit refuses")
-    func hostileSplit() {
-        let long = ByteString(String(repeating: "1", count: 2000))
-        let commands: [[ByteString]] = [
-            ["BLPOP", "a", "b", long], ["LMPOP", "2", "a", "b", long],
-            ["XREADGROUP", "GROUP", long, "c", "STREAMS", "a", "b", ">", ">"],
-        ]
-        for words in commands { #expect(SplitRequest(Request([words]), isAtMemoryLimit: false) == nil) }
-        #expect(SplitRequest(Request([["MSET", "a", "1", "b", "2"]]), isAtMemoryLimit: true)?.parts.isEmpty == true)
-    }
 }

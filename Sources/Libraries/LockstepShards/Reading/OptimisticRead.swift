@@ -4,6 +4,8 @@
 struct OptimisticRead: Sendable {
     /// The number of attempts after which the query runs as a transaction, which cannot starve.
     private static let attemptsMax = 5
+    /// The number of shards that copy at a time. A read that is too large thus ends before all shards have spent memory on it.
+    private static let copiesAtOnce = 4
 
     let call: EncodedCall
     /// The keys in ascending order.
@@ -43,8 +45,12 @@ struct OptimisticRead: Sendable {
             .sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
         guard let runner = others.popLast() else { return nil }
         var copies: [ReadStep.Copy] = []
-        for case .copy(let copy) in try await askAll(others.map { ($0, ReadStep(keys: $1, work: .copy(call))) }) {
-            copies.append(copy)
+        for start in stride(from: 0, to: others.count, by: Self.copiesAtOnce) {
+            let steps = others[start...].prefix(Self.copiesAtOnce).map { ($0, ReadStep(keys: $1, work: .copy(call))) }
+            for case .copy(let copy) in try await askAll(steps) { copies.append(copy) }
+            guard copies.reduce(0, { $0 + $1.byteCount }) <= ShardUpdate.loanBytesMax else {
+                return EncodedOutcome(EncodedAnswer(failure: ShardUpdate.tooLarge))
+            }
         }
         let answers = try await askAll([(runner.key, ReadStep(keys: runner.value, work: .run(call, copies)))])
         guard case .outcome(let outcome) = answers[0] else { return nil }

@@ -18,6 +18,8 @@ struct ReadStep: Codable, Sendable {
         var entries: [MapEntries] = []
         /// The reports in place of the entries, if the query is split.
         var reports: SlotBytes?
+
+        var byteCount: Int { entries.reduce(reports?.byteCount ?? 0) { $0 + $1.bytes.count } }
     }
 
     @Wire

@@ -19,6 +19,8 @@ struct CommandParser {
     private static let headerBytesMax = 18
     /// The most bytes of a key in ``takeGets(from:while:)``, during which a poller may wait.
     private static let shortKeyBytesMax = 1024
+    /// The most empty commands that may arrive together. No other client gets a turn between them.
+    private static let emptyCommandsMax = 4096
 
     /// False while the client may send only short commands.
     var isAuthenticated = true
@@ -31,7 +33,10 @@ struct CommandParser {
 
     /// Takes the next command from `input`; nil if its end has not arrived. After an error the connection must be closed.
     mutating func next(from input: inout ByteBuffer) throws(CommandError) -> [ByteString]? {
+        var emptyCommands = 0
         while missing == 0 {
+            guard emptyCommands <= Self.emptyCommandsMax else { throw Self.error("too many empty commands") }
+            emptyCommands += 1
             guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self) else { return nil }
             guard first == UInt8(ascii: "*") else {
                 guard let words = try Self.line(from: &input) else { return nil }

@@ -184,7 +184,7 @@ extension Session {
     private func reset() async {
         endTransaction()
         await unsubscribeFromAll()
-        mute(false)
+        hasRepliesOff = false
         database = 0
         reply.usesRESP3 = false
         labels["name"] = nil

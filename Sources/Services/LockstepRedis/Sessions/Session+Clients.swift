@@ -43,7 +43,7 @@ extension Session {
         case "REPLY":
             let mode = arguments.option()
             guard ["ON", "OFF", "SKIP"].contains(mode) else { throw CommandError.syntax }
-            if mode == "SKIP" { skipsNextReply = !connection.isMuted } else { mute(mode == "OFF") }
+            if mode == "SKIP" { skipsNextReply = !hasRepliesOff } else { hasRepliesOff = mode == "OFF" }
             if mode == "ON" { reply.ok() }
         default:
             // The store evicts no key, and records no access.

@@ -76,6 +76,7 @@ extension Session {
             case .elsewhere:
                 server.dispatcher.refreshLayout()
                 if request.watched == nil, Array(request.commands.prefix(2)).count > 1 { return response }
+                if case .keys = route { request.conflicts = (request.conflicts ?? 0) + 1 }
                 route = .keys(positions(of: request))
             // A query that names its keys waits for their pending writes, and holds up no other client.
             case nil: if !asUpdate { route = .keys(positions(of: request)) }

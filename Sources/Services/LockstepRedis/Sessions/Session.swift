@@ -56,6 +56,8 @@ final class Session {
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
     var skipsNextReply = false
+    /// True after `CLIENT REPLY OFF`.
+    var hasRepliesOff = false { didSet { mute(hasRepliesOff) } }
     /// The commands of the running read. The array only keeps its memory between two reads.
     @exclusivity(unchecked) var reads: [(command: Command, words: [ByteString])] = []
     @exclusivity(unchecked) private var activity = Activity.idle
@@ -164,7 +166,7 @@ final class Session {
         server.commandCount += 1
         await answering { try await handle(words) }
         if isAuthenticated { loginAlarm.take()?.cancel() }
-        if isSkipped { mute(false) }
+        if isSkipped { mute(hasRepliesOff) }
     }
 
     /// Closes the connection without waiting for the outcome of the present command.
@@ -177,7 +179,7 @@ final class Session {
         connection.close()
     }
 
-    func mute(_ isMuted: Bool) {
+    private func mute(_ isMuted: Bool) {
         connection.flush()
         connection.isMuted = isMuted
     }

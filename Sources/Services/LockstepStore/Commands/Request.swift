@@ -16,6 +16,8 @@ package struct Request: Codable, Sendable {
     package var scripts: [ByteString]?
     /// The receiver of the messages that the commands publish.
     package var publisher: Publisher?
+    /// The number of times that the shards have sent the request back although it has named its keys.
+    package var conflicts: Int?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
         self.commands = CommandList(commands)

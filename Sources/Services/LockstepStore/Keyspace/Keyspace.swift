@@ -43,6 +43,8 @@ final class Keyspace {
     /// The work of the call so far, in instructions of a script, which take about 10 ns each. Only work that can be much larger than
     /// the arguments of a command is counted. The count is the same on every replica.
     @exclusivity(unchecked) var work = 0
+    /// The first time, in milliseconds, at which anything expires that ``entry(_:)`` has returned. Only a rehearsal resets and reads it.
+    @exclusivity(unchecked) var firstDue = Int.max
 
     /// The time of the call in milliseconds since 1970.
     var now: Int { time.milliseconds }
@@ -63,7 +65,7 @@ final class Keyspace {
     /// Only an update removes anything. So a key expires at one position of the order, whatever the clocks of the readers say.
     func entry(_ key: ByteString) throws -> Entry? {
         guard let entry = try stored(key) else { return nil }
-        guard let due = entry.due, due <= now else { return entry }
+        guard let due = entry.due, due <= now else { return notingDue(of: entry) }
         guard !isQuery else { throw NeedsUpdate() }
         if !isLive(entry) {
             store(nil, for: key, as: .expired)
@@ -72,7 +74,12 @@ final class Keyspace {
             try change(key, former: Revision(consume entry)) { (hash: inout HashValue) in hash.removeFields(dueBy: now)
             }
         }
-        return state.databases[database][key]
+        return state.databases[database][key].map(notingDue)
+    }
+
+    private func notingDue(of entry: Entry) -> Entry {
+        firstDue = min(firstDue, entry.due ?? .max)
+        return entry
     }
 
     /// Returns the entry of a key, even if it has expired.

@@ -357,7 +357,8 @@ extension StoreShard: CallSplitter {
         let reading = isQuery ? try call.argument() as Reading : nil
         let header = SplitRequest.Header(
             request: request, seed: reading?.seed ?? context.random.next(), reading: reading,
-            isNested: request.watched != nil || split.rule.count > 1, settings: settings)
+            isNested: request.watched != nil || split.rule.count > 1, settings: settings,
+            start: isQuery ? nil : context.now)
         return try SplitCall(
             header: WireWriter.bytes(of: header), rule: WireWriter.bytes(of: split.rule), parts: split.parts)
     }
@@ -368,7 +369,7 @@ extension StoreShard: CallSplitter {
 
     func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision {
         let header: SplitRequest.Header = try WireReader.value(in: header)
-        var decision = try SplitDecision(reports, header, interpreter)
+        let decision = try SplitDecision(reports, header, interpreter)
         var response = try withKeyspace(for: header) { _ in decision.response(by: try WireReader.value(in: rule)) }
         if let publisher = header.request.publisher { sendMessages(of: &response, to: publisher) }
         return try SplitCall.Decision(returning: [response], replacing: decision.replacements)

@@ -2,6 +2,9 @@ import LockstepShards
 
 // Runs the parts of a split request in their slots.
 extension Interpreter {
+    /// The most bytes of a pipeline's replies in one shard. Reports pass through the logs, unlike the replies of single commands.
+    private static let pipelineReplyBytesMax = 32 << 10
+
     /// Runs some parts, returns their reports, and undoes their changes.
     func rehearse(_ parts: SlotBytes, _ header: SplitRequest.Header) throws -> SlotBytes {
         let state = keys.state
@@ -11,11 +14,19 @@ extension Interpreter {
         }
         var reports: SlotBytes = [:]
         var bytes = 0
+        let bytesMax = header.isPipeline ? Self.pipelineReplyBytesMax : Reply.bytesMax
+        let shardTime = keys.time
+        keys.time = header.time(inShardAt: shardTime)
+        keys.firstDue = .max
         keys.work = 0
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             var report = run(part, in: slot, header)
             bytes = report.replies.reduce(bytes) { $0 + $1.count }
-            if bytes > Reply.bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
+            if bytes > bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
+            if reports.count == parts.count - 1 {
+                report.time = max(shardTime, keys.time).milliseconds
+                report.firstDue = keys.firstDue == .max ? nil : keys.firstDue
+            }
             reports[slot] = try WireWriter.bytes(of: report)
             if report.limit != nil { return reports.merging(parts.mapValues { _ in [] }) { own, _ in own } }
         }
@@ -26,7 +37,7 @@ extension Interpreter {
     func perform(_ parts: SlotBytes, _ header: SplitRequest.Header, at time: Timestamp) {
         // The commands keep the time of their rehearsal, but their versions must be later than the shard's last update.
         keys.state.lastVersion = max(keys.state.lastVersion, keys.time.nanoseconds)
-        keys.time = time
+        keys.time = header.time(inShardAt: time)
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             keys.work = 0
             _ = run(part, in: slot, header)
@@ -39,10 +50,9 @@ extension Interpreter {
         isNested = header.isNested
         defer { isNested = false }
         var report = SplitRequest.Report()
-        // The commands of a pipeline can run one by one, so that other clients get their turn.
-        let isPipeline = header.isNested && header.request.watched == nil
         for words in CommandList(bytes: part) {
-            guard !isPipeline || keys.work < Self.usualWork else {
+            // Other clients must get their turn during a pipeline.
+            guard !header.isPipeline || keys.work < Self.usualWork else {
                 report.limit = CommandError.tooMuchWork.text
                 break
             }

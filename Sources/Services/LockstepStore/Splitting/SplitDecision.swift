@@ -1,7 +1,7 @@
 import LockstepShards
 
 /// Makes the response to a split request from the reports of its slots, and decides which parts run.
-struct SplitDecision {
+final class SplitDecision {
     private let header: SplitRequest.Header
     private let interpreter: Interpreter
     /// The reports, in the order of their slots.
@@ -25,7 +25,7 @@ struct SplitDecision {
         }
     }
 
-    mutating func response(by rule: SplitRequest.Rule) -> Response {
+    func response(by rule: SplitRequest.Rule) -> Response {
         interpreter.begin(header.request)
         interpreter.keys.work = 0
         interpreter.response.count = rule.count
@@ -35,6 +35,7 @@ struct SplitDecision {
                 if let text = report.limit { throw CommandError(text: text) }
                 if report.needsUpdate == true { throw Keyspace.NeedsUpdate() }
             }
+            if straddlesExpiry { throw Response.Stop.elsewhere }
             try follow(rule.steps)
             guard interpreter.reply.bytes.count <= Reply.bytesMax else { throw CommandError.replyTooLongToRun }
         } catch {
@@ -47,25 +48,35 @@ struct SplitDecision {
         return interpreter.endRequest()
     }
 
-    private mutating func refuse(_ rule: SplitRequest.Rule, because error: any Error) {
+    private func refuse(_ rule: SplitRequest.Rule, because error: any Error) {
         discardAll()
         interpreter.begin(header.request)
-        guard let error = error as? CommandError else { return interpreter.response.stop = .needsUpdate }
+        guard let error = error as? CommandError else {
+            return interpreter.response.stop = error as? Response.Stop ?? .needsUpdate
+        }
         // The node sends the commands of a pipeline one by one then, so that only the right command gets the error.
         guard rule.count == 1 else { return interpreter.response.stop = .elsewhere }
         interpreter.response.count = 1
         interpreter.reply.error(header.request.watched == nil ? error : .discarded(because: error))
     }
 
-    private mutating func discardAll() { for (slot, _) in reports { replacements[slot] = [] } }
+    /// True if a key was read that has expired by the time of any shard. That shard may have removed a key with the same deadline.
+    private var straddlesExpiry: Bool {
+        let latest = reports.compactMap(\.report.time).max() ?? 0
+        return reports.contains { $0.report.firstDue ?? .max <= latest }
+    }
 
-    private mutating func nextReply(of slot: Int) -> ByteString { replies[slot]?.popFirst() ?? "" }
+    private func discardAll() { discard(reports.map(\.slot)) }
+
+    private func discard(_ slots: [Int]) { for slot in slots { replacements[slot] = [] } }
+
+    private func nextReply(of slot: Int) -> ByteString { replies[slot]?.popFirst() ?? "" }
 
     private func write(_ reply: ByteString) { reply.withBytes { interpreter.reply.bytes += $0 } }
 
     // MARK: - Steps
 
-    private mutating func follow(_ steps: [SplitRequest.Step]) throws {
+    private func follow(_ steps: [SplitRequest.Step]) throws {
         var ends: [Int] = []
         for step in steps {
             switch step {
@@ -99,7 +110,7 @@ struct SplitDecision {
 
     // MARK: - Commands whose pieces depend on each other
 
-    private mutating func choose(for words: [ByteString]) throws(CommandError) {
+    private func choose(for words: [ByteString]) throws(CommandError) {
         guard let (spread, pieces) = Spread.of(try interpreter.table.command(of: words), words) else { throw .syntax }
         let slots = pieces.map(\.key.keyPosition.slot)
         let replies = slots.map { nextReply(of: $0) }
@@ -108,29 +119,29 @@ struct SplitDecision {
         case .setMove:
             // A missing source hides a destination of the wrong type.
             let reply = replies[0].number > 0 && replies[2].isError ? replies[2] : replies[1]
-            if reply.number == 0 { discardAll() }
+            if reply.number == 0 { discard(slots) }
             write(reply)
         case .streams where replies.contains(where: \.hasContent):
-            if replies.contains(where: \.isError) { discardAll() }
+            if replies.contains(where: \.isError) { discard(slots) }
             combine(replies.filter(\.hasContent), by: spread)
         case .streams where replies[0].isEmpty: block(words, in: slots, resolvesIDs: true)
         default:
             guard let first = replies.firstIndex(where: \.hasContent) else {
                 return replies[0].isEmpty ? block(words, in: slots) : write(replies[0])
             }
-            discardAll()
+            discard(slots)
             replace(slots[first], by: pieces[first].words)
             write(replies[first])
         }
     }
 
     /// Decides `LMOVE` and its relatives. The source comes first in both arrays.
-    private mutating func moveElement(_ words: [ByteString], _ slots: [Int], _ replies: [ByteString]) {
+    private func moveElement(_ words: [ByteString], _ slots: [Int], _ replies: [ByteString]) {
         guard !replies[0].isEmpty else {
             replacements[slots[1]] = []
             return block(words, in: [slots[0]])
         }
-        discardAll()
+        discard(slots)
         guard replies[0].hasContent, !replies[0].isError else { return write(replies[0]) }
         guard !replies[1].isError else { return write(replies[1]) }
         let namesEnds = words.count >= 5
@@ -142,12 +153,12 @@ struct SplitDecision {
         write(replies[0])
     }
 
-    private mutating func replace(_ slot: Int, by words: [ByteString]) {
+    private func replace(_ slot: Int, by words: [ByteString]) {
         replacements[slot] = SplitRequest.part(words, in: header.request.database)
     }
 
     /// Lets a command wait whose pieces have all blocked. They run again, and so mark their keys.
-    private mutating func block(_ words: [ByteString], in slots: [Int], resolvesIDs: Bool = false) {
+    private func block(_ words: [ByteString], in slots: [Int], resolvesIDs: Bool = false) {
         var words = words
         var timeout: Int?
         for (place, slot) in slots.enumerated() {

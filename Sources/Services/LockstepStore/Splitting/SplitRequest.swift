@@ -14,6 +14,16 @@ struct SplitRequest {
         let isNested: Bool
         /// The settings that concern the request. A slot may move to a shard that has no settings yet.
         let settings: Settings
+        /// The time at which a shard has accepted an update; nil for a query.
+        let start: Timestamp?
+
+        /// True if the commands could also run one by one.
+        var isPipeline: Bool { isNested && request.watched == nil }
+
+        /// Returns the time of the commands in a shard. All shards use ``start``, unless that would change a lifetime by a second.
+        func time(inShardAt own: Timestamp) -> Timestamp {
+            if let start, abs(own.milliseconds - start.milliseconds) < 1000 { start } else { own }
+        }
     }
 
     /// The making of one reply.
@@ -52,6 +62,9 @@ struct SplitRequest {
         /// The text of the error for a limit that the commands have met.
         var limit: String?
         var needsUpdate: Bool?
+        /// The shard's time and its ``Keyspace/firstDue``, in milliseconds. Only the last report of a rehearsal has them.
+        var time: Int?
+        var firstDue: Int?
 
         private enum CodingKeys: String, CodingKey {
             case replies = "r"
@@ -59,17 +72,24 @@ struct SplitRequest {
             case notices = "n"
             case limit = "l"
             case needsUpdate = "u"
+            case time = "t"
+            case firstDue = "d"
         }
     }
 
     /// The name of the piece that compares a key with a version.
     static let versionCheck: ByteString = "watched"
+    /// The number of conflicts with expiring keys after which a request borrows its entries, so that it cannot starve.
+    private static let conflictsMax = 3
 
     private(set) var rule = Rule()
     /// The commands of each slot. Each command has its database as its first word.
     private var commands: [Int: [[ByteString]]] = [:]
     private(set) var keys: [Key] = []
     private var database: Int
+    /// The number of commands that use each slot, and the slots of the commands whose pieces depend on each other.
+    private var users: [Int: Int] = [:]
+    private var chosenSlots: Set<Int> = []
 
     var parts: SlotBytes { commands.mapValues { CommandList($0).bytes } }
 
@@ -80,7 +100,7 @@ struct SplitRequest {
 
     /// Returns nil if a command needs the values of several slots in one place.
     init?(_ request: Request, isAtMemoryLimit: Bool) {
-        guard request.scripts == nil else { return nil }
+        guard request.scripts == nil, request.conflicts ?? 0 < Self.conflictsMax else { return nil }
         database = request.database
         var table = Interpreter.table
         let all = Array(request.commands)
@@ -98,9 +118,12 @@ struct SplitRequest {
             // A malformed command gets its error when it runs with its entries.
             guard let command = try? table.command(of: words), let step = step(for: command, words, isAlone: isAlone)
             else { return nil }
+            if case .choose = step, database != request.database { return nil }
             rule.steps.append(step)
             if isAtMemoryLimit, command.flags.contains(.grow) { rule.isOutOfMemory = true }
         }
+        // A choice replaces whole parts, which would void the rehearsal of other commands in them.
+        guard chosenSlots.allSatisfy({ users[$0] == 1 }) else { return nil }
         // A rehearsal would take the memory that is lacking.
         if rule.isOutOfMemory { commands = [:] }
     }
@@ -113,11 +136,13 @@ struct SplitRequest {
             return .run(words)
         }
         self.keys += keys.map { Key($0, in: database) }
-        let slot = first.keyPosition.slot
-        if keys.dropFirst().allSatisfy({ $0.keyPosition.slot == slot }) {
+        let used = Set(keys.map(\.keyPosition.slot))
+        for slot in used { users[slot, default: 0] += 1 }
+        if used.count == 1 {
             return isAlone ? nil : .forward(slot: add((first, words), in: database))
         }
-        guard let (spread, pieces) = Spread.of(command, words), spread.isUnconditional || isAlone else { return nil }
+        guard let (spread, pieces) = Spread.of(command, words) else { return nil }
+        if !spread.isUnconditional { chosenSlots.formUnion(used) }
         let slots = pieces.map { add($0, in: database) }
         return spread.isUnconditional ? .combine(spread, slots: slots) : .choose(words)
     }

@@ -19,7 +19,7 @@ enum Spread: Int, Codable, Sendable {
     /// The most bytes of the options that each piece repeats, with one more byte for each word.
     private static let repeatedBytesMax = 1024
 
-    /// True if each piece runs whatever the other pieces find, so that further commands may follow in the same transaction.
+    /// True if each piece runs whatever the other pieces find, so that further commands of a transaction may use the same slots.
     var isUnconditional: Bool { self == .sum || self == .elements || self == .same }
 
     /// Returns the pieces of a command; nil if the command needs its values in one place, or is malformed.
