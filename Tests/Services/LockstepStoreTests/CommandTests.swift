@@ -143,6 +143,12 @@ struct ParserTests {
         ])
     func forms(input: String, expected: String) { #expect(parse(Array(input.utf8), pieces: 1) == [expected]) }
 
+    @Test("A flood of empty commands ends the connection", arguments: ["\n", "*0\r\n"])
+    func flood(command: String) {
+        let bytes = Array(String(repeating: command, count: 5000).utf8)
+        #expect(parse(bytes, pieces: bytes.count) == ["ERR Protocol error: too many empty commands"])
+    }
+
     @Test("Damaged input gives the same commands and errors however it is split")
     func fuzzing() throws {
         let samples = try session().map { RedisClient.bytes(of: $0.words) } + [Array("set \"a\\x4\" 'b'\r\n".utf8)]

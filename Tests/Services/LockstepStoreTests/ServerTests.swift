@@ -8,6 +8,15 @@ import Testing
 
 @Suite("The store's server for Redis clients", .timeLimit(.minutes(2)))
 struct ServerTests {
+    @Test("CLIENT REPLY OFF lasts although its own reply was to be skipped")
+    func skippedOff() async throws {
+        try await withStore(nodes: 1) { store in
+            await store.clients[0].send("CLIENT REPLY SKIP", "CLIENT REPLY OFF", "GET a", "CLIENT REPLY ON")
+            let reply = try await store.clients[0].reply()
+            #expect(reply == "OK")
+        }
+    }
+
     @Test("Blocked clients of any node get the elements in the order in which they began to wait", arguments: [1, 4])
     func blocking(shards: Int) async throws {
         try await withStore(shards: shards, placement: .replicas(1)) { store in

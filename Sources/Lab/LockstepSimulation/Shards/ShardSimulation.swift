@@ -123,10 +123,10 @@ struct ShardSetup: Sendable {
         default: upgrade = nil
         }
         tuning.partEntries = 1
-        tuning.pieceBytes = 24
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
+        if random.oneIn(4) { tuning.pieceBytes = 24 }
     }
 
     var placement: ReplicaPlacement { .replicas(replicas, atLeast: 1) }
