@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import glob
 import os
 import re
 import secrets
@@ -150,3 +151,10 @@ def throttled_process(node):
 def _own_control_group(controller):
     lines = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
     return next(path.lstrip("/") for _, controllers, path in lines if controller in controllers.split(","))
+
+
+def false_clock(**settings):
+    """Returns the environment in which libfaketime changes the wall clock of a process, with further settings of that library."""
+    [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    # Without FAKETIME_SHARED a Swift program gets no arguments: findings/swift-loses-arguments-under-libfaketime.sh.
+    return {"LD_PRELOAD": library, "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_SHARED": "/none /none", **settings}

@@ -5,7 +5,6 @@ running, so that their memory, descriptors and disk show any leak. The logs are 
 """
 
 import collections
-import glob
 import os
 import random
 import shutil
@@ -16,6 +15,7 @@ import traceback
 
 import pytest
 
+from harness.faults import false_clock
 from harness.processes import run, run_lockstep
 from harness.waiting import until
 from soak.loads import LOADS
@@ -100,8 +100,7 @@ class Faults:
     def wrong_clock(self):
         node = self.draw.choice(MORTALS)
         self.region.end(node)
-        [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        self.region.start(node, LD_PRELOAD=library, FAKETIME=self.draw.choice(["+20", "-20"]), FAKETIME_DONT_FAKE_MONOTONIC="1")
+        self.region.start(node, **false_clock(FAKETIME=self.draw.choice(["+20", "-20"])))
         time.sleep(10)
         self.region.end(node)
 

@@ -5,7 +5,6 @@ All writes are INCR, so each key only grows, even if a write of unknown outcome 
 
 import collections
 import contextlib
-import glob
 import os
 import random
 import threading
@@ -31,9 +30,8 @@ class SteppedCluster(StoreCluster):
             self.step_clock(node, 0)
 
     def command(self, node):
-        [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        clock = [f"FAKETIME_TIMESTAMP_FILE={self.folder}/{node}.clock", "FAKETIME_CACHE_DURATION=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
-        return ["env", f"LD_PRELOAD={library}", *clock, *super().command(node), "--shards=4"]
+        clock = faults.false_clock(FAKETIME_TIMESTAMP_FILE=self.folder / f"{node}.clock", FAKETIME_CACHE_DURATION=1)
+        return ["env", *(f"{name}={value}" for name, value in clock.items()), *super().command(node), "--shards=4"]
 
     def settings(self, node):
         return super().settings(node) | {"LOCKSTEP_QUARANTINE_TIME": "0s"}
