@@ -103,6 +103,8 @@ struct ShardSetup: Sendable {
     let replicas: Int
     /// Nil for shards in memory.
     let durable: DurableSetup?
+    /// True if all callers update and read the same keys during resizes. Only then do held slots often move.
+    let isContended: Bool
     private(set) var tuning = ShardTuning()
 
     init(_ random: inout SeededRandom, hasFaults: Bool, injectedBug: ShardBug?) {
@@ -122,6 +124,7 @@ struct ShardSetup: Sendable {
         // An upgrade makes a run several times longer, and the other bugs need none.
         default: upgrade = nil
         }
+        isContended = injectedBug.map { $0 == .queueStays || $0 == .loanStays } ?? random.oneIn(8)
         tuning.partEntries = 1
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug

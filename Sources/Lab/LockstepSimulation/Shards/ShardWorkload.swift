@@ -146,6 +146,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
         while isAlive, !world.isHealed {
             await reportingErrors {
                 switch world.random.pick(0...15) {
+                case _ where workload.setup.isContended: try await contend(handle)
                 case 0...5: try await add(handle, count: world.random.pick(1...3))
                 case 6: try await raceWithLoan(handle)
                 case 7: try await setTimer(handle)
@@ -163,11 +164,23 @@ private final class ShardProgram: Program, @unchecked Sendable {
         world.random.draw { Array($0.shuffled(ShardWorkload.keys).prefix($0.pick([1, 1, 2, 2, 3]))) }
     }
 
+    private func contend(_ handle: some ChronicleHandle) async throws {
+        let keys = ["c", "d", "a"]
+        if world.random.oneIn(2) { resize(handle) }
+        // Unlike a task's call, a group's call must run.
+        if let (number, _) = try await addLater(to: keys, from: ["b"], byTimer: false, handle) {
+            book.noteAccepted(number)
+        }
+        try await add(handle, count: 1, to: ["b"] + keys)
+        try await add(handle, count: 2, to: keys)
+        try await read(keys, handle)
+    }
+
     /// Begins some updates in a pipeline, and then awaits them.
-    private func add(_ handle: some ChronicleHandle, count: Int) async throws {
+    private func add(_ handle: some ChronicleHandle, count: Int, to chosen: [String]? = nil) async throws {
         var begun: [(number: UInt64, key: String, call: Call<[Int]>)] = []
         for _ in 0..<count where isAlive {
-            let keys = someKeys()
+            let keys = chosen ?? someKeys()
             let number = book.begin(keys, after: begun.last?.number)
             engine.process.note("makes call \(number) for \(keys)")
             if let call = try await outcome(of: number, { try await handle.beginAdding(number, to: keys) }) {
