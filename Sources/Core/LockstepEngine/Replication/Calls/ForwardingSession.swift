@@ -70,10 +70,14 @@ package final class ForwardingSession: Sendable {
     nonisolated(nonsending) func send(_ message: CallArguments, by deadline: Int64) async throws -> PendingReply? {
         while true {
             let isForwarding = queue.isForwarding.load(ordering: .relaxed)
+            var needsSender = false
             let (reply, round) = state.withLock { state -> (PendingReply?, PendingReply?) in
                 guard isForwarding, state.waitingBytes < Self.waitingBytesMax else { return (nil, state.round) }
+                needsSender = state.round == nil
                 return (add(message, by: deadline, &state), nil)
             }
+            // Not under the lock: after the poller's end the task runs on this thread at once.
+            if needsSender { Task(executorPreference: PollerTasks(queue.poller)) { [self] in await sendAll() } }
             guard let round else { return reply }
             state.withLock { $0.alarm.set(by: deadline, { self.expire() }) }
             try await round.value(as: Void.self)
@@ -95,7 +99,6 @@ package final class ForwardingSession: Sendable {
         if state.round == nil {
             state.round = PendingReply(onCancel: .waitsOn)
             isSending.store(true, ordering: .relaxed)
-            Task(executorPreference: PollerTasks(queue.poller)) { [self] in await sendAll() }
         }
         return reply
     }
