@@ -71,8 +71,9 @@ class Checker:
     def read(self, connection, keys):
         least = self._known[keys[0]]
         transaction = [["MULTI"], *(["GET", key] for key in keys), ["EXEC"]]
-        commands = random.choice([[["MGET", *keys]], [["MGET", random.choice(keys)]], transaction])
-        self._note("reads", keys, call(connection, *commands)[-1], least)
+        commands = random.choice([[["MGET", *keys]], [["MGET", random.choice(keys)]], [["GET", random.choice(keys)]], transaction])
+        reply = call(connection, *commands)[-1]
+        self._note("reads", keys, reply if isinstance(reply, list) else [reply], least)
 
     def _note(self, kind, keys, replies, least):
         values = [int(reply or 0) for reply in replies]
