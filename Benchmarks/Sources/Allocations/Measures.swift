@@ -32,6 +32,7 @@ struct Measures {
         ]
         results += try await typedUpdates(on: nodes)
         results += try await KeyedMeasures.all(on: nodes)
+        results.append(try await clientUpdates(on: nodes))
         return results
     }
 
@@ -94,6 +95,16 @@ struct Measures {
             MeasureResult(
                 name: "a typed update, from a task", perMessage: try await updateEach(tally), threshold: 3.5),
         ]
+    }
+
+    /// Awaited calls of a client in this process, so the count includes the client, its member and all replicas.
+    private static func clientUpdates(on nodes: [Node]) async throws -> MeasureResult {
+        var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+        configuration.key = nodes[0].configuration.key
+        let client = try await Client.connect(configuration)
+        let count = try await updateEach(client.group(TypedTally.self, "typed"))
+        await client.close()
+        return MeasureResult(name: "a typed update, from a client", perMessage: count, threshold: 15)
     }
 
     private static func updateEach(_ tally: TypedTally.Handle) async throws -> Double {

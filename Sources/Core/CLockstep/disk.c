@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/auxv.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 
 #if defined(__x86_64__)
@@ -48,6 +50,14 @@ uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count) {
 }
 
 int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_DIRECT) == 0 ? 0 : -errno; }
+
+int lockstep_file_identity(const char *path, uint64_t *device, uint64_t *inode) {
+    struct statx status;
+    if (statx(AT_FDCWD, path, 0, STATX_INO, &status) != 0) return -errno;
+    *device = makedev(status.stx_dev_major, status.stx_dev_minor);
+    *inode = status.stx_ino;
+    return 0;
+}
 
 int64_t lockstep_file_system(const char *path) {
     struct statfs facts;

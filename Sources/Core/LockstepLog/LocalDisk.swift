@@ -72,7 +72,7 @@ package struct LocalDisk: Disk {
 private final class LocalFile: DiskFile {
     let path: String
     let descriptor: Int32
-    private let identity: (device: dev_t, inode: ino_t)
+    private let identity: (device: UInt64, inode: UInt64)
 
     init(_ path: String, _ flags: Int32) throws(LogError) {
         let descriptor = open(path, flags | O_CLOEXEC, 0o600)
@@ -84,16 +84,18 @@ private final class LocalFile: DiskFile {
         fstat(descriptor, &status)
         self.path = path
         self.descriptor = descriptor
-        identity = (status.st_dev, status.st_ino)
+        identity = (UInt64(status.st_dev), UInt64(status.st_ino))
     }
 
     deinit { close(descriptor) }
 
     var isInPlace: Bool {
-        var status = stat()
+        var device: UInt64 = 0
+        var inode: UInt64 = 0
+        let error = -lockstep_file_identity(path, &device, &inode)
         // Any other error, such as a lack of memory, says nothing about the file.
-        guard stat(path, &status) == 0 else { return errno != ENOENT && errno != ENOTDIR }
-        return (status.st_dev, status.st_ino) == identity
+        guard error == 0 else { return error != ENOENT && error != ENOTDIR }
+        return (device, inode) == identity
     }
 
     func size() throws(LogError) -> Int { try attempt("read", path) { lseek(descriptor, 0, SEEK_END) } }

@@ -40,6 +40,7 @@ package struct LogRecord: Sendable {
     package mutating func append(_ entry: LogEntry) {
         let word = UInt64(entry.kind.rawValue) << 48 | UInt64(entry.sender) << 32 | UInt64(entry.payload.count)
         let offset = bytes.count
+        if bytes.isEmpty { bytes.reserveCapacity(entry.size) }
         withUnsafeBytes(of: (word.littleEndian, entry.time.littleEndian)) { append(raw: $0) }
         append(raw: entry.payload)
         var next = end
@@ -58,6 +59,17 @@ package struct LogRecord: Sendable {
         bytes += next.bytes
         end = next.end
         return true
+    }
+
+    /// Visits the entries, without the checksums that their positions would need.
+    package func forEachEntry(_ body: (LogEntry) -> Void) {
+        bytes.withUnsafeBytes { bytes in
+            var offset = 0
+            while let entry = LogEntry(in: bytes, at: offset) {
+                body(entry)
+                offset += entry.size
+            }
+        }
     }
 
     /// Visits the entries, each with the position after it.

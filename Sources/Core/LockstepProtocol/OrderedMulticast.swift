@@ -726,6 +726,7 @@ extension OrderedMulticast {
     /// Each member's received position, in member order. The member with the lowest delays delivery.
     package var receivedByMember: [UInt64] {
         var all: [UInt64] = []
+        all.reserveCapacity(others.count + 1)
         for other in others { all.append(count(other.load(CounterRow.received))) }
         all.insert(row.received, at: layout.me)
         return all

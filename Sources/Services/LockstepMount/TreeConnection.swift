@@ -29,7 +29,7 @@ final class TreeConnection: Sendable {
         cache = Mutex(time == nil ? AttributeCache(at: .now) : nil)
         open = {
             let files = try await client.files(name)
-            guard let time else { return files.tree }
+            guard let time else { return files.tree.reading(.leased) }
             return files.at(time: time).tree
         }
         state = Mutex(State(tree: try await open()))

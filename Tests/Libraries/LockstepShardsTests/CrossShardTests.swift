@@ -1,6 +1,8 @@
+import Distributed
 import LockstepTesting
 import Testing
 
+@testable import Lockstep
 @testable import LockstepShards
 
 @Replicated
@@ -14,6 +16,28 @@ distributed actor Crates {
 
     @Keyed(by: "keys") @Query
     distributed func read(_ keys: [String]) -> [[UInt8]] { keys.map { contents[$0] ?? [] } }
+}
+
+/// An actor whose split calls fail after their decision.
+@Replicated
+distributed actor FailingSplitter: CallSplitter {
+    private var unused = KeyedMap<String, Int>()
+
+    @Keyed(by: "keys")
+    distributed func touch(_ keys: [String]) -> Int { 0 }
+
+    func split(_ call: inout Delivery) throws -> SplitCall? {
+        let keys: [String] = try call.argument()
+        return try SplitCall(header: [], rule: [], parts: keys.reduce(into: [:]) { $0[try $1.slot] = [1] })
+    }
+
+    func prepare(_ parts: SlotBytes, header: [UInt8]) -> SlotBytes { parts }
+
+    func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision {
+        try SplitCall.Decision(returning: 0)
+    }
+
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws { throw CancellationError() }
 }
 
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
@@ -81,6 +105,35 @@ struct CrossShardTests {
                 #expect(try await crates.read(keys) == Array(repeating: bytes, count: keys.count))
             }
             try await crates.shards.verify()
+        }
+    }
+
+    @Test("A resize is refused while any member lacks the memory to move the largest entry", arguments: [0, 1])
+    func resizeWithoutMemory(tightNode: Int) async throws {
+        try await withCluster(of: 2, configure: { $0.memoryLimitBytes = .max }) { nodes in
+            async let other = nodes[1].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            _ = try await other
+            try await crates.add(Array(repeating: 7, count: 5 << 20), to: ["a"])
+            let watch = try #require(
+                MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
+            watch.note(usedBytes: 80 << 20)
+            let error = await #expect(throws: LockstepError.self) { try await crates.shards.resize(to: 2) }
+            #expect(error?.message.contains("has changed nothing. The key \"a\"") == true)
+            #expect(error?.message.contains("only 20 MiB below") == true)
+            watch.note(usedBytes: 70 << 20)
+            try await crates.shards.resize(to: 2)
+            #expect(try await crates.shards.verify().map(\.entries) == [0, 1])
+        }
+    }
+
+    @Test("A part that fails after its decision stops the shards, so that no caller sees half of a call")
+    func failingCommit() async throws {
+        try await withCluster(of: 1) { nodes in
+            let splitter = try await nodes[0].host("splitter", shards: 2) { FailingSplitter(actorSystem: $0) }
+            await #expect(throws: LockstepError.self) { _ = try await splitter.touch(["a", "b"]) }
+            let error = await #expect(throws: LockstepError.self) { _ = try await splitter.touch(["b"]) }
+            #expect(error?.code == .shardsInconsistent)
         }
     }
 

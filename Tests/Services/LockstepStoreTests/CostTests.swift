@@ -1,6 +1,8 @@
+import Glibc
 import Lockstep
 import LockstepShards
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import LockstepStore
@@ -35,6 +37,8 @@ extension TestStore {
     }
 }
 
+private final class Flag: Sendable { let value = Atomic(false) }
+
 @Suite("The costs of the store's commands", .timeLimit(.minutes(2)))
 struct CostTests {
     @Test(
@@ -64,6 +68,50 @@ struct CostTests {
                 #expect(reader.answer(reads, in: 0, to: &reply) == 0)
             }
         }
+    }
+
+    @Test("The port answers reads while the other node can take no message")
+    func noMessage() async throws {
+        try await withStore(nodes: 2, shards: 4) { store in
+            try await store.fill()
+            _ = try await store.updateCount()
+            let (begun, beginning) = AsyncStream<Void>.makeStream()
+            let isOver = Flag()
+            defer { isOver.value.store(true, ordering: .relaxed) }
+            Task(executorPreference: store.nodes[1].executor) {
+                beginning.finish()
+                while !isOver.value.load(ordering: .relaxed) { usleep(1000) }
+            }
+            for await _ in begun {}
+            #expect(try await store.clients[0]("GET a") == "a")
+            #expect(try await store.clients[0]("MGET a b c") == "[a, b, c]")
+            #expect(store.nodes[0].membership.view.members.count == 2)
+        }
+    }
+
+    @Test("A pipeline that reads between its writes shares its updates, and each read sees the earlier writes")
+    func mixedPipeline() async throws {
+        try await withStore(nodes: 1, shards: 2) { store in
+            try await store.fill()
+            let commands = (0..<24).flatMap { number in
+                let key = "{\(["a", "b"][number % 2])}n"
+                return [["INCR", key], ["GET", key]]
+            }
+            var replies: [String] = []
+            let updates = try await store.updates { replies = try await store.clients[0].replies(to: commands) }
+            #expect(replies == (0..<48).map { "\($0 / 4 + 1)" })
+            #expect(updates <= 12)
+        }
+    }
+
+    @Test("The kept hash of a long value is the hash of its bytes", arguments: [4096, 4097, 5000])
+    func keptHash(count: Int) {
+        let bytes = (0..<count).map { UInt8($0 % 251) }
+        let value = ByteString(bytes)
+        let expected = StateHasher.digest { try $0.write(bytes) }
+        let digests = (0..<2).map { _ in StateHasher.digest { try $0.write(value) } }
+        #expect(digests == [expected, expected])
+        #expect(value.bytes == bytes)
     }
 
     @Test("A read of several shards makes no update, even on a node without a lease", arguments: [false, true])

@@ -29,12 +29,38 @@ struct SplitRequestTests {
         return try SplitDecision(reports, header, interpreter).response(by: split.rule)
     }
 
-    @Test(
-        "Lifetimes begin at one time in all shards, unless the request has waited long",
-        arguments: [(1020, 1500), (9000, 9500)])
-    func lifetimes(lateTime: Int64, deadline: Int) throws {
-        let request = transaction("SET b 1 PX 20000", "SET a 1 PX 500", "PEXPIRETIME a")
-        #expect(try response(to: request, lateTime: lateTime).replies == Array("+OK\r\n+OK\r\n:\(deadline)\r\n".utf8))
+    @Test("Lifetimes begin at one time in all shards, and a request that has waited long for that is repeated once")
+    func lifetimes() throws {
+        var request = transaction("SET b 1 PX 20000", "SET a 1 PX 20000", "PEXPIRETIME a", "PEXPIRETIME b")
+        let replies = Array("+OK\r\n+OK\r\n:21000\r\n:21000\r\n".utf8)
+        #expect(try response(to: request).replies == replies)
+        #expect(try response(to: request, lateTime: 9000).count == 0)
+        request.conflicts = 1
+        #expect(try response(to: request, lateTime: 9000).replies == replies)
+        #expect(try response(to: transaction("SET b 1", "SET a 1"), lateTime: 9000).count == 1)
+    }
+
+    @Test("A shard rehearses and reports no further slot after the replies have reached their limit")
+    func reportsAtLimit() throws {
+        let request = Request((0..<100).map { ["GET", ByteString($0)] })
+        let interpreter = try Interpreter()
+        for key in 0..<100 { try interpreter.run(["SETRANGE", ByteString(key), "10000", "x"]) }
+        let header = SplitRequest.Header(
+            request: request, seed: 0, reading: nil, isNested: true, settings: Settings(), start: nil)
+        let split = try #require(SplitRequest(request, isAtMemoryLimit: false))
+        let reports = try interpreter.rehearse(split.parts, header)
+        #expect(reports.values.joined().count < 40_000)
+    }
+
+    @Test("MSETNX of several shards sets all keys or none, also if it names a key twice")
+    func allAbsent() async throws {
+        try await withStore(nodes: 1, shards: 4) { store in
+            let client = store.clients[0]
+            #expect(try await client("RPUSH c x", "MSETNX a 1 c 2 b 3") == "0")
+            #expect(try await client("MSETNX a 4 b 5 a 6") == "1")
+            #expect(try await client("MULTI", "MSETNX a 7 d 8", "RPUSH c y", "EXEC") == "[0, 2]")
+            #expect(try await client("MGET a b d") == "[6, 5, nil]")
+        }
     }
 
     @Test("A transaction does not run if a key expires between the times of its shards", arguments: [990, 1010, 1030])
@@ -71,7 +97,7 @@ struct SplitRequestTests {
         arguments: [
             "DEL a b", "MSET a 1 b 2", "BRPOP a b 0", "BZPOPMIN a b 0", "LMPOP 2 a b LEFT COUNT 2",
             "LMOVE a b LEFT RIGHT",
-            "SMOVE a b 1", "XREADGROUP GROUP g c STREAMS a b > >",
+            "MSETNX a 1 b 2", "SMOVE a b 1", "XREADGROUP GROUP g c STREAMS a b > >",
         ])
     func isSplit(command: String) {
         let words = command.split(separator: " ").map { ByteString(String($0)) }

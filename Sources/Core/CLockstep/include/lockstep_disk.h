@@ -14,6 +14,12 @@ uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count)
 /// Lets the reads and writes of a file bypass the page cache. Some file systems refuse that.
 int lockstep_bypass_cache(int descriptor);
 
+/// Finds the device and the inode of a path. Returns 0, or a negated errno.
+///
+/// Unlike `stat`, this does not ask for the file's times. After that question, Linux gives the next write a new time, and the next sync
+/// may have to write the inode too (Documentation/filesystems/multigrain-ts.rst).
+int lockstep_file_identity(const char *path, uint64_t *device, uint64_t *inode);
+
 /// Returns the number of a path's file system, as in linux/magic.h, or a negated errno.
 int64_t lockstep_file_system(const char *path);
 

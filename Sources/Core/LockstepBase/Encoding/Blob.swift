@@ -143,7 +143,7 @@ extension Blob: Codable, WireCodable {
     }
 
     /// Writes the blob as an array of bytes.
-    public func write(to writer: inout WireWriter) throws { try withUnsafeBytes { try writer.writeByteArray($0) } }
+    public func write(to writer: inout WireWriter) throws { try withUnsafeBytes { try writer.write(bytes: $0) } }
 }
 
 extension [UInt8] {

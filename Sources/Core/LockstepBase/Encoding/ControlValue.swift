@@ -44,8 +44,7 @@ extension ControlValue {
 
     /// Calls `body` with the encoded value, preceded by `header`.
     package func withBytes<Result>(header: [UInt8] = [], _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 8) { scratch in
-            var writer = WireWriter(lent: scratch)
+        WireWriter.withTemporary { writer in
             header.withUnsafeBytes { writer.writeRaw($0) }
             do {
                 try write(to: &writer)

@@ -147,7 +147,7 @@ extension TreeNode {
         if let failure { throw failure }
         if let single { return try emit(single, to: &writer) }
         guard kind == .array else { return try emitFields(to: &writer) }
-        if !bytes.isEmpty { return try bytes.withUnsafeBytes { try writer.writeByteArray($0) } }
+        if !bytes.isEmpty { return try bytes.withUnsafeBytes { try writer.write(bytes: $0) } }
         try writer.writeContainer(.array, count: elements.count) { writer in
             for slot in elements { try emit(slot, to: &writer) }
         }

@@ -110,7 +110,7 @@ extension WireWriter {
     /// Writes Foundation's `Data` without a copy in a tree. Returns false for any other value, and for empty data.
     private mutating func writeData<T>(_ value: T) throws -> Bool {
         guard T.self == Data.self, let data = value as? Data, !data.isEmpty else { return false }
-        try data.withUnsafeBytes { try writeByteArray($0) }
+        try data.withUnsafeBytes { try write(bytes: $0) }
         return true
     }
 

@@ -2,7 +2,23 @@
 
 extension WireWriter {
     /// Appends bytes in the encoding of `[UInt8]`.
-    public mutating func write(bytes: UnsafeRawBufferPointer) throws { try writeByteArray(bytes) }
+    public mutating func write(bytes: UnsafeRawBufferPointer) throws {
+        try write(bytes: bytes) { StableHash.of(bytes) }
+    }
+
+    /// The size from which the hash of a state takes bytes by their own hash, instead of copying them.
+    @inlinable public static var hashedBytesMin: Int { 4097 }
+
+    /// Appends bytes whose owner keeps their hash.
+    ///
+    /// - Parameters:
+    ///   - bytes: The bytes.
+    ///   - hash: Returns `StableHash.of(bytes)`. It is called only for at least ``hashedBytesMin`` bytes.
+    public mutating func write(bytes: UnsafeRawBufferPointer, hash: () -> UInt64) throws {
+        try spend(bytes: bytes.count)
+        writeHead(.bytes, count: bytes.count)
+        if unifiesNaN, bytes.count >= Self.hashedBytesMin { writeFixed(hash()) } else { writeRaw(bytes) }
+    }
 }
 
 extension WireReader {

@@ -39,7 +39,7 @@ extension Array: WireWritable where Element: Encodable {
     /// Writes the elements in order, bytes without a head each.
     public func write(to writer: inout WireWriter) throws {
         if Element.self == UInt8.self {
-            try unsafeBitCast(self, to: [UInt8].self).withUnsafeBytes { try writer.writeByteArray($0) }
+            try unsafeBitCast(self, to: [UInt8].self).withUnsafeBytes { try writer.write(bytes: $0) }
         } else {
             try writer.writeContainer(.array, count: count) { try $0.writeElements(self) }
         }

@@ -212,12 +212,18 @@ extension WireFields {
     /// Passes over names below the one that is looked for.
     @usableFromInline @inline(never)
     mutating func search(_ name: StaticString, in reader: inout WireReader) throws -> Bool {
-        var writer = WireWriter()
-        writer.writeName(name)
+        guard left > 0 else { return false }
+        return try WireWriter.withTemporary { writer in
+            writer.writeName(name)
+            return try writer.withBytes { try search(encodedName: $0, in: &reader) }
+        }
+    }
+
+    private mutating func search(encodedName name: UnsafeRawBufferPointer, in reader: inout WireReader) throws -> Bool {
         while left > 0 {
             let start = reader.offset
             try skipKey(&reader)
-            let order = writer.withBytes { reader.buffer.order(start..<reader.offset, $0) }
+            let order = reader.buffer.order(start..<reader.offset, name)
             if order > 0 {
                 reader.offset = start
                 return false

@@ -75,10 +75,23 @@ public struct WireWriter: ~Copyable, Sendable {
         calls = other.calls
     }
 
+    /// Makes a writer that throws ``WireError/tooLarge(excess:)`` as soon as it is certain to exceed a number of bytes.
+    package init(limit: Int) {
+        self.init(room: WireRoom(), elementsLeft: Self.plainFlag + min(limit, Self.hashElementsMax))
+    }
+
+    /// Calls `body` with a writer that allocates nothing for short values.
+    @inlinable @inline(__always)
+    package static func withTemporary<Value>(_ body: (inout WireWriter) throws -> Value) rethrows -> Value {
+        try withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
+            var writer = WireWriter(lent: scratch)
+            return try body(&writer)
+        }
+    }
+
     /// Returns the number of bytes that a value takes; fewer if it cannot be encoded.
     package static func size(of value: some Encodable) -> Int {
-        withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
-            var writer = WireWriter(lent: scratch)
+        withTemporary { writer in
             // The size is an estimate for a memory limit. Code that sends the value meets the error itself.
             try? writer.write(value)
             return writer.count
@@ -171,13 +184,6 @@ extension WireWriter {
     /// Counts bytes that follow in one piece; throws if they exceed the limit. In a hash, 64 of them count as one element.
     @inlinable
     mutating func spend(bytes: Int) throws { try spend(unifiesNaN ? bytes / 64 : bytes) }
-
-    /// Writes an array of bytes. A hash takes many bytes by their own hash, instead of copying them.
-    mutating func writeByteArray(_ bytes: UnsafeRawBufferPointer) throws {
-        try spend(bytes: bytes.count)
-        writeHead(.bytes, count: bytes.count)
-        if unifiesNaN, bytes.count > 4096 { writeFixed(StableHash.of(bytes)) } else { writeRaw(bytes) }
-    }
 
     @usableFromInline
     static func overdraft(_ elementsLeft: Int) -> any Error {

@@ -47,6 +47,8 @@ package final class Connection<Message: ControlMessage> {
     private(set) var sendError: Int32?
     /// The received parts of a long message, behind one header.
     private var parts: [UInt8] = []
+    /// The memory of the last message, which the next message uses again. An idle connection must take little memory.
+    private var buffer: [UInt8] = [] { didSet { if buffer.capacity > 1024 { buffer = [] } } }
 
     /// Begins a connection: a caller sends its greeting.
     package init(_ socket: any ControlSocket, _ handshake: Handshake) {
@@ -72,7 +74,9 @@ extension Connection {
     /// Sends a message after the queued messages of its lane. Returns false if the connection is broken, or too many bytes wait.
     package func send(_ message: Message, with descriptor: Descriptor? = nil) -> Bool {
         guard socket != nil else { return false }
-        let bytes = message.encoded()
+        var bytes = exchange(&buffer, with: [])
+        message.encode(into: &bytes)
+        buffer = bytes
         let lane = message.lane
         waitingBytes += bytes.count
         if bytes.count > ControlLimit.messageBytesMax {
@@ -128,7 +132,7 @@ extension Connection {
     /// Returns the peer's next message. The steps of the handshake are answered here.
     package func receive() -> Arrival {
         while true {
-            switch socket?.receive() {
+            switch socket?.receive(reusing: &buffer) {
             case .nothing: return .nothing
             case .closed, nil: return .end(nil)
             case .tooLong: return .end(.malformed("it is too long"))

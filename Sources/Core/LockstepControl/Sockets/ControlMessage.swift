@@ -28,9 +28,16 @@ extension ControlMessage {
 
     /// Returns the message behind its ``ControlHeader``.
     package func encoded() -> [UInt8] {
-        let bytes = withBytes(header: ControlHeader.last) { Array($0) }
-        precondition(bytes.count <= Self.bytesMax, "a message outgrew its bound")
+        var bytes: [UInt8] = []
+        encode(into: &bytes)
         return bytes
+    }
+
+    /// Replaces some bytes by ``encoded()``, and keeps their memory.
+    func encode(into bytes: inout [UInt8]) {
+        bytes.removeAll(keepingCapacity: true)
+        withBytes(header: ControlHeader.last) { $0.withMemoryRebound(to: UInt8.self) { bytes += $0 } }
+        precondition(bytes.count <= Self.bytesMax, "a message outgrew its bound")
     }
 }
 

@@ -9,6 +9,9 @@ package protocol ControlSocket {
 
     func receive() -> ControlArrival
 
+    /// Does the same as ``receive()``, but may put the message into the memory of `buffer`.
+    func receive(reusing buffer: inout [UInt8]) -> ControlArrival
+
     /// Returns the entry to poll. With `wantsRoom`, some sockets also poll for room to send; others become readable
     /// when there is room.
     func polled(forRoom wantsRoom: Bool) -> pollfd
@@ -28,6 +31,8 @@ package protocol ControlSocket {
 }
 
 extension ControlSocket {
+    package func receive(reusing buffer: inout [UInt8]) -> ControlArrival { receive() }
+
     package func mayBe(_ node: String) -> Bool { true }
 
     package var problem: String? { nil }

@@ -11,8 +11,12 @@ package struct LocalSocket: ControlSocket {
     }
 
     package func receive() -> ControlArrival {
-        var descriptors: [Descriptor] = []
         var bytes: [UInt8] = []
+        return receive(reusing: &bytes)
+    }
+
+    package func receive(reusing bytes: inout [UInt8]) -> ControlArrival {
+        var descriptors: [Descriptor] = []
         var length = receive(&bytes, &descriptors)
         // A peer that closed without reading everything resets the connection once, before its last messages are read.
         if length == -Int(ECONNRESET) { length = receive(&bytes, &descriptors) }
@@ -41,12 +45,11 @@ package struct LocalSocket: ControlSocket {
         guard size >= 0 else { return -Int(errno) }
         return withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
             var count = UInt32(numbers.count)
-            var length = 0
-            bytes = [UInt8](unsafeUninitializedCapacity: min(size, ControlLimit.messageBytesMax)) { buffer, filled in
-                length = lockstep_receive(
-                    descriptor.number, buffer.baseAddress, buffer.count, numbers.baseAddress, &count)
-                filled = max(length, 0)
-            }
+            let room = min(size, ControlLimit.messageBytesMax)
+            if bytes.capacity < room { bytes = Array(repeating: 0, count: room) }
+            while bytes.count < room { bytes.append(0) }
+            let length = lockstep_receive(descriptor.number, &bytes, room, numbers.baseAddress, &count)
+            bytes.removeLast(bytes.count - max(length, 0))
             for number in numbers.prefix(Int(count)) { descriptors.append(Descriptor(owning: number)) }
             return length
         }

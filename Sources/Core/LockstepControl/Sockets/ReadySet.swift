@@ -30,7 +30,7 @@ final class ReadySet {
     }
 
     /// Sleeps until one of the descriptors is ready or the deadline passes, and returns the keys of some ready
-    /// descriptors.
+    /// descriptors, in ascending order.
     func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
         var count: Int32
         // Unlike `poll`, this wait fails after a SIGSTOP. The loop must read its peers before it finds them silent.
@@ -39,6 +39,7 @@ final class ReadySet {
         } while count == -EINTR
         // A failing wait must not become a busy loop.
         if count < 0 { usleep(10_000) }
+        if count > 1 { keys[..<Int(count)].sort() }
         return keys.prefix(max(0, Int(count)))
     }
 

@@ -61,9 +61,8 @@ extension SocketLoop {
     /// Sleeps until there is work, and does it. Returns false once ``sockets`` is closed. In a simulation it never sleeps.
     package func turn() -> Bool { turn(serving: sockets.wait(until: nextDeadline)) }
 
-    /// Does the work of a turn, after a wait that has found some numbers of ``sockets`` ready.
-    func turn(serving numbers: some Sequence<UInt64>) -> Bool {
-        let ready = numbers.sorted()
+    /// Does the work of a turn, after a wait that has found some numbers of ``sockets`` ready. They must be in ascending order.
+    func turn(serving ready: ArraySlice<UInt64>) -> Bool {
         if ready.first == 0 { sockets.orders.wake.clear() }
         // Connections come before listeners: a node that returns must not find its former connection.
         for number in ready { if let link = sockets[number] { serve(link) } }
@@ -264,7 +263,7 @@ package final class SocketSet<Message: ControlMessage, Link: SocketLink<Message>
         orders.wake.wake()
     }
 
-    /// Sleeps until the deadline at most, and returns the numbers that are ready.
+    /// Sleeps until the deadline at most, and returns the numbers that are ready, in ascending order.
     func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
         guard let ready else { return [] }
         var deadline = deadline

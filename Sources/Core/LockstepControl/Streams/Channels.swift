@@ -157,7 +157,7 @@ public final class Channels: SocketLoop {
     public func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Event)] {
         self.deadline = events.isEmpty ? deadline : 0
         let unserved = sockets.wait(until: nextDeadline).filter { !receivePlain(on: $0) }
-        if !unserved.isEmpty || sockets.nextCheck <= now() { _ = turn(serving: unserved) }
+        if !unserved.isEmpty || sockets.nextCheck <= now() { _ = turn(serving: unserved[...]) }
         return exchange(&events, with: [])
     }
 

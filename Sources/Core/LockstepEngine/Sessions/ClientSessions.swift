@@ -138,9 +138,12 @@ package struct ClientSessions {
 
     /// Decides whether a client's incoming update runs.
     mutating func admit(_ call: ClientCallID, at now: Int64) -> Admission {
-        guard note(alive: call.session, at: now) else { return .noSession }
-        sessions[call.session]?.settle(below: call.settled)
-        guard let session = sessions[call.session], call.sequence >= session.settled else { return .settled }
+        // A change in place would allocate the frames of the dictionary's accessors.
+        guard var session = sessions.removeValue(forKey: call.session) else { return .noSession }
+        defer { sessions[call.session] = session }
+        session.noteAlive(at: now)
+        session.settle(below: call.settled)
+        guard call.sequence >= session.settled else { return .settled }
         if let outcome = session.outcomes[call.sequence] { return .known(outcome) }
         if session.omitted.contains(call.sequence) { return .settled }
         return call.sequence - session.settled < Self.windowMax && session.mayRun(call) ? .runs : .tooEarly
@@ -148,7 +151,9 @@ package struct ClientSessions {
 
     /// Records the outcome of an admitted update.
     mutating func note(_ outcome: EncodedOutcome, of call: ClientCallID) {
-        sessions[call.session]?.keep(outcome, of: call.sequence)
+        guard var session = sessions.removeValue(forKey: call.session) else { return }
+        session.keep(outcome, of: call.sequence)
+        sessions[call.session] = session
     }
 
     /// Passes over an attempt at an update, because a canary was lost at it.
@@ -258,16 +263,16 @@ extension ClientSessions.Session {
 
     /// Forgets the outcomes below a number.
     fileprivate mutating func settle(below number: UInt64) {
-        guard number > settled else { return }
-        let ran = outcomes.keys.lazy.filter { $0 < number }
-        if ran.count < number - settled {
-            omitted.insert(RangeSet(settled..<number).subtracting(RangeSet(ran.map { $0..<$0 + 1 })), settled: number)
-        }
-        settled = number
-        for (sequence, outcome) in outcomes where sequence < number {
-            outcomes[sequence] = nil
+        while settled < number, let outcome = outcomes.removeValue(forKey: settled) {
             keptBytes -= outcome.byteCount
+            settled += 1
         }
+        guard number > settled else { return }
+        // The client has given up some updates.
+        let ran = outcomes.keys.filter { $0 < number }
+        omitted.insert(RangeSet(settled..<number).subtracting(RangeSet(ran.map { $0..<$0 + 1 })), settled: number)
+        settled = number
+        for sequence in ran { keptBytes -= outcomes.removeValue(forKey: sequence)?.byteCount ?? 0 }
     }
 
     fileprivate mutating func omit(_ sequence: UInt64) {

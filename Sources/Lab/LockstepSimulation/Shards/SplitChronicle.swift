@@ -35,7 +35,7 @@ extension SplitChronicle {
         return try SplitCall.Decision(returning: keys.compactMap { try lengths[$0.slot]?.removeFirst() })
     }
 
-    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
         let call: UInt64 = try WireReader.value(in: header)
         for key in try parts.values.flatMap({ try WireReader.value(in: $0) as [String] }).sorted() {
             try append(call, toLocal: key)

@@ -83,7 +83,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     ///   - count: The new number, from 1 to 1,024.
     ///   - progress: Receives the number of slots that have yet to move, from time to time.
     /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, `encodingFailed`
-    ///   if an entry cannot move, or the errors of ``verify()``.
+    ///   if an entry cannot be encoded or a member lacks the memory to move it, or the errors of ``verify()``.
     public func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         // A client's query fails when its member dies, and the resize goes on meanwhile.
         var attemptsLeft = 3

@@ -39,7 +39,7 @@ final class KeyScope {
     @usableFromInline
     func noteWrite(of key: UInt64) {
         writes?.note(key)
-        if writes?.keys.count == RecentWrites.keysMax { writes = nil }
+        if writes?.isFull == true { writes = nil }
     }
 
     /// Notes that the running method has removed entries without naming them.

@@ -46,6 +46,8 @@ public struct KeyedMapVisit {
     @usableFromInline var entriesByMap: [String: Int]?
     /// True if the work chooses the entries of some keys, instead of whole slots.
     private(set) var isOfLoan = false
+    /// The memory that ``Work/check`` allows for the move of one entry.
+    var spareMemoryBytes = Int.max
     /// The entries that are added after the work.
     var additions: [MapEntries] = []
     /// The log that ``Work/protect`` gives to each map.
@@ -67,6 +69,8 @@ public struct KeyedMapVisit {
     @usableFromInline var failure: (any Error)?
     /// The entry at which ``Work/check`` has stopped.
     var obstacle: MoveCheck.Obstacle?
+    /// The checked entry whose move needs the most memory, unless that is negligible.
+    var largest: MoveCheck.LargeEntry?
     /// The additions that could not be decoded.
     var unreadable: [MapEntries] = []
     /// The additions with a key that the map had already. The map keeps its own entry of that key.
@@ -136,35 +140,35 @@ public struct KeyedMapVisit {
 
     @inlinable
     mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
-        var writer = WireWriter()
-        for rank in chosen.map(map.ranks(ofDigests:)).joined() {
+        for rank in chosen.map(map.ranks(ofDigests:)).joined() where isComplete {
             let (_, key, value) = map.entry(at: rank)
-            writer.removeAll()
-            do {
+            checkEntry(of: "\(key)", in: name) { writer in
                 try KeyedMap<Key, Value>.write((key, value), to: &writer)
-                try Self.decode(writer.bytes) { reader in
-                    _ = try reader.read(Key.self)
-                    _ = try reader.read(Value.self)
-                }
-            } catch {
-                return noteObstacle(at: "\(key)", in: name, error)
+            } read: { reader in
+                _ = try reader.read(Key.self)
+                _ = try reader.read(Value.self)
             }
-            entriesLeft -= 1
-            bytesLeft -= writer.count
         }
     }
 
-    /// Lets inlined code, which cannot use symbols of the package, read some bytes.
     @usableFromInline
-    static func decode(_ bytes: [UInt8], _ readNext: (inout WireReader) throws -> Void) throws {
-        try WireReader.readAll(of: bytes, readNext)
-    }
-
-    @usableFromInline
-    mutating func noteObstacle(at key: String, in map: String, _ error: any Error) {
-        let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
-        obstacle = MoveCheck.Obstacle(map: map, key: String(key.prefix(ShardLog.quotedKeyLength)), reason: reason)
-        isComplete = false
+    mutating func checkEntry(
+        of key: @autoclosure () -> String, in map: String, write: (inout WireWriter) throws -> Void,
+        read: (inout WireReader) throws -> Void
+    ) {
+        func quotedKey() -> String { String(key().prefix(ShardLog.quotedKeyLength)) }
+        do {
+            let (bytes, memory) = try MoveMemory.encode(within: spareMemoryBytes, write)
+            try WireReader.readAll(of: bytes, read)
+            let mostSoFar = largest?.memoryBytes ?? MoveMemory.negligibleBytes
+            if memory > mostSoFar { largest = MoveCheck.LargeEntry(map: map, key: quotedKey(), memoryBytes: memory) }
+            entriesLeft -= 1
+            bytesLeft -= bytes.count
+        } catch {
+            let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
+            obstacle = MoveCheck.Obstacle(map: map, key: quotedKey(), reason: reason)
+            isComplete = false
+        }
     }
 
     /// Keeps the chosen entries, by adding those or by removing the others, whichever are fewer.

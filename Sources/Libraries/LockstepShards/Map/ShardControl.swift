@@ -145,7 +145,7 @@ package struct ShardControl: Sendable {
             for var unchecked in move.slots {
                 while !unchecked.isEmpty {
                     let check = try await links.checkMove(of: unchecked, at: move.from, within: timeout)
-                    if let entry = check.obstacle {
+                    if let entry = try await obstacle(in: check) {
                         return "The key \"\(entry.key)\" of \"\(entry.map)\" cannot move. \(entry.reason)"
                     }
                     unchecked = check.unchecked
@@ -153,6 +153,15 @@ package struct ShardControl: Sendable {
             }
         }
         return nil
+    }
+
+    /// Returns the obstacle that one replica has found, or its largest entry if any other member lacks the memory for that entry.
+    private func obstacle(in check: MoveCheck) async throws -> MoveCheck.Obstacle? {
+        guard check.obstacle == nil, let entry = check.largest else { return check.obstacle }
+        let spareBytes = try await map.all.spareMemoryBytes().map { try $0.value }.min() ?? .max
+        guard entry.memoryBytes > spareBytes else { return nil }
+        return MoveCheck.Obstacle(
+            map: entry.map, key: entry.key, reason: MoveMemory.refusal(spareBytes: spareBytes).message)
     }
 
     /// Orders the moves of a resize, and waits for their end.

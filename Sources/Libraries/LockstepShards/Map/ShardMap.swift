@@ -143,6 +143,9 @@ distributed actor ShardMap: ClientAware {
 
     // MARK: - Resizing
 
+    /// Returns the bytes by which the asked member is below its memory limit.
+    @Query distributed func spareMemoryBytes() -> Int { actorSystem.spareMemoryBytes }
+
     /// Begins to move slots until `count` shards have equal shares.
     distributed func resize(to count: Int, among members: Int) throws {
         if let reason = state.halt { throw LockstepError.inconsistent(id.group, reason) }

@@ -1,7 +1,7 @@
 /// The keys that a replica has changed since an optimistic read has begun. This is not replicated state.
 struct RecentWrites {
-    /// The number of keys after which the record ends. So it costs nothing while no such reads come.
-    static let keysMax = 4096
+    /// The number of writes after which the record ends. So it costs nothing while no such reads come.
+    private static let writesMax = 4096
 
     /// A point in the life of a replica.
     @Wire
@@ -15,7 +15,9 @@ struct RecentWrites {
     private let id = randomNumber()
     private var writes = 0
     /// The number of the last write of each key.
-    private(set) var keys: [UInt64: Int] = [:]
+    private var keys: [UInt64: Int] = [:]
+
+    var isFull: Bool { writes >= Self.writesMax }
 
     mutating func note(_ key: UInt64) {
         writes += 1

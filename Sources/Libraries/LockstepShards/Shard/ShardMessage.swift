@@ -83,9 +83,17 @@ struct MoveCheck: Codable, Sendable {
         let reason: String
     }
 
+    /// An entry that can travel only if all members have the memory for its move.
+    struct LargeEntry: Codable, Sendable {
+        let map: String
+        let key: String
+        let memoryBytes: Int
+    }
+
     /// The slots that are left for the next question.
     let unchecked: Range<Int>
     let obstacle: Obstacle?
+    let largest: LargeEntry?
 }
 
 /// A piece of a move. An empty part only asks whether the target answers.

@@ -16,13 +16,15 @@ extension ShardUpdate {
         var work = KeyedMapVisit(.check)
         work.entriesLeft = Self.checkEntries
         work.bytesLeft = Self.checkBytes
+        // The check of a transaction must be the same on all replicas.
+        if shard.mode != .transaction { work.spareMemoryBytes = system.spareMemoryBytes }
         while !unchecked.isEmpty, work.isComplete, work.entriesLeft > 0, work.bytesLeft > 0 {
             let chunk = firstChunk(of: unchecked)
             work.chosen = [Slot.digests(in: chunk)]
             work = visit(work)
             unchecked = chunk.upperBound..<unchecked.upperBound
         }
-        return MoveCheck(unchecked: unchecked, obstacle: work.obstacle)
+        return MoveCheck(unchecked: unchecked, obstacle: work.obstacle, largest: work.largest)
     }
 
     /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its

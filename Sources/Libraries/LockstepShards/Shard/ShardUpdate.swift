@@ -229,8 +229,8 @@ struct ShardUpdate {
 
     // MARK: - Surveys
 
-    /// Stops all calls, because shards have gone on from different moments.
-    private func halt(_ reason: String, inEpoch epoch: Int = 0) {
+    /// Stops all calls, because the shards disagree.
+    func halt(_ reason: String, inEpoch epoch: Int = 0) {
         shard.state.halt = shard.state.halt ?? reason
         map.halt(because: reason, inEpoch: max(epoch, shard.state.epoch))
     }

@@ -13,10 +13,10 @@ public protocol CallSplitter: LocalKeysUser {
     /// Decides the call from the reports of all parts. Uses no key. An error ends the call without any effect.
     func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) throws -> SplitCall.Decision
 
-    /// Runs some parts. Their slots have not changed since their reports, but may be in another shard now. An error is only logged.
+    /// Runs some parts. Their slots have not changed since their reports, but may be in another shard now.
     ///
-    /// - Parameter time: The value that `context.now` had for their reports.
-    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws
+    /// Other slots may have run their parts already. So an error stops all shards with `shardsInconsistent`.
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws
 }
 
 /// Some bytes for each of some slots.
@@ -78,7 +78,7 @@ extension CallSplitter {
         try inIsolation { try $0.decide(rule, reports: reports, header: header) }
     }
 
-    nonisolated func runCommit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
-        try inIsolation { try $0.commit(parts, header: header, preparedAt: time) }
+    nonisolated func runCommit(_ parts: SlotBytes, header: [UInt8]) throws {
+        try inIsolation { try $0.commit(parts, header: header) }
     }
 }

@@ -42,8 +42,7 @@ extension ShardUpdate {
         let reports = try reports(on: parts, header: header)
         for (slot, bytes) in parts {
             shard.state.holds[slot, default: SlotHold()].isLent = true
-            shard.state.holds[slot]?.part = Unhashed(
-                PreparedPart(header: header, bytes: bytes, time: system.context.now))
+            shard.state.holds[slot]?.part = Unhashed(PreparedPart(header: header, bytes: bytes))
         }
         return reports
     }
@@ -167,19 +166,20 @@ extension ShardUpdate {
     /// Unlocks slots of one transaction, and runs their parts. They run in a skipped update too: their caller may have its result.
     private func runParts(of slots: [Int]) {
         var header: [UInt8] = []
-        var partsByTime: [Timestamp: SlotBytes] = [:]
+        var parts: SlotBytes = [:]
         for slot in slots {
             guard let part = shard.state.holds[slot]?.part.take()?.value else { continue }
             shard.state.holds[slot]?.isLent = false
             header = part.header
-            if !part.bytes.isEmpty { partsByTime[part.time, default: [:]][slot] = part.bytes }
+            if !part.bytes.isEmpty { parts[slot] = part.bytes }
         }
-        for (time, parts) in partsByTime.sorted(by: { $0.key < $1.key }) {
-            do {
-                try (instance as? any CallSplitter)?.runCommit(parts, header: header, preparedAt: time)
-            } catch {
-                shard.log?.error("a part of a committed call has not run", because: "\(error)")
-            }
+        guard !parts.isEmpty else { return }
+        do {
+            try (instance as? any CallSplitter)?.runCommit(parts, header: header)
+        } catch {
+            // The reason of a halt is replicated state, and the text of an error may differ between replicas.
+            shard.log?.error("a part of a committed call has not run", because: "\(error)")
+            halt("shard \(index) could not run its part of a call that other shards have run")
         }
     }
 }

@@ -14,7 +14,6 @@ struct SplitProgress: Codable, Sendable {
 struct PreparedPart: Codable, Sendable {
     let header: [UInt8]
     var bytes: [UInt8]
-    let time: Timestamp
     /// True if the decision has come while the slot was arriving.
     var isDecided = false
 }

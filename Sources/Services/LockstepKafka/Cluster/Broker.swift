@@ -73,7 +73,7 @@ final class Broker: Sendable {
     /// Returns the brokers in the order of their numbers. Throws if the list stays empty, so the result has at least one broker.
     func entries() async throws -> [BrokerList.Entry] {
         for _ in 0..<Self.emptyListReadsMax {
-            let entries = try await list.entries()
+            let entries = try await list.reading(.leased).entries()
             if !entries.isEmpty { return entries }
             try await Task.sleep(for: Self.emptyListPause)
         }
@@ -102,7 +102,7 @@ final class Broker: Sendable {
     }
 
     func accept(_ channel: any Channel) throws {
-        let connection = try Connection(channel, among: connections)
+        let connection = try Connection(channel, of: configuration, among: connections)
         Task(executorPreference: Self.loop) { await Session(connection, self).run() }
     }
 }

@@ -30,11 +30,13 @@ final class Connection: ChannelInboundHandler, Sendable {
     private static let sendTimeout = TimeAmount.seconds(60)
 
     let channel: any Channel
+    private let socket: PlainSocket?
     private let connections: Connections
     private let state = Mutex(State())
 
-    init(_ channel: any Channel, among connections: Connections) throws {
+    init(_ channel: any Channel, of port: PortConfiguration, among connections: Connections) throws {
         self.channel = channel
+        socket = PlainSocket(channel, of: port)
         self.connections = connections
         try connections.add(self)
         try channel.syncOptions?.setOption(.autoRead, value: false)
@@ -71,7 +73,9 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     /// Sends bytes, and waits until the system has taken them.
     func send(_ bytes: [UInt8]) async throws {
-        let sent: EventLoopFuture<Void> = channel.writeAndFlush(channel.allocator.buffer(bytes: bytes))
+        let rest = bytes.dropFirst(socket?.write(bytes) ?? 0)
+        guard !rest.isEmpty else { return }
+        let sent: EventLoopFuture<Void> = channel.writeAndFlush(channel.allocator.buffer(bytes: rest))
         let isLarge = bytes.count > Self.countedResponseBytes
         if isLarge { connections.note(bytes.count + state.withLock { $0.input.readableBytes }, of: channel) }
         let timer = channel.eventLoop.scheduleTask(in: Self.sendTimeout) { self.channel.close(promise: nil) }

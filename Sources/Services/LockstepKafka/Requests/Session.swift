@@ -31,7 +31,7 @@ final class Session {
     /// The group that has refused this client as a member, until the client joins again.
     var lostGroup: String?
 
-    var log: StreamLog.Handle { broker.streams.log }
+    var log: StreamLog.Handle { broker.streams.log.reading(.leased) }
 
     init(_ connection: Connection, _ broker: Broker) {
         self.connection = connection

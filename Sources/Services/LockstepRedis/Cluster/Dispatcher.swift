@@ -33,8 +33,6 @@ final class Dispatcher {
     let reader: LocalReader
     /// The number of requests that are in updates without a response.
     private var writerCount = 0
-    /// The shard of each slot; empty while shard 0 has all slots.
-    @exclusivity(unchecked) private var owners: [Int16] = []
     /// The shards that have slots.
     private(set) var activeShards: Set<Int> = [0]
     private(set) var isTakingSnapshots = false
@@ -61,7 +59,7 @@ final class Dispatcher {
         }
     }
 
-    var hasSeveralShards: Bool { !owners.isEmpty }
+    var hasSeveralShards: Bool { !reader.owners.isEmpty }
 
     /// True if a pipeline should run as one transaction of its shards. Many such transactions would wait for each other's slots.
     var hasFewWriters: Bool { writerCount < Self.manyWriters }
@@ -70,8 +68,8 @@ final class Dispatcher {
     func learnLayout() async {
         // An outdated layout only costs hops, so a failure is no error.
         guard let layout = try? await runner.layout else { return }
-        owners = layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
-        reader.owners = owners
+        reader.owners =
+            layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
         activeShards = Set(layout.map(\.shard))
         // The reader learns of a shard this way. After a failure its reads are queries until the next attempt.
         for index in activeShards where shards[index] == nil { _ = try? await shard(index) }
@@ -88,14 +86,11 @@ final class Dispatcher {
         }
     }
 
-    /// Returns the shard that is believed to have a key.
-    func owner(of position: KeyPosition) -> Int { hasSeveralShards ? Int(owners[position.slot]) : 0 }
-
     /// Returns the route for some keys, which are not needed while there is one shard.
     func route(for positions: @autoclosure () -> [KeyPosition]) -> Route {
         guard hasSeveralShards, case let positions = positions(), let first = positions.first else { return .shard(0) }
-        let owner = owners[first.slot]
-        return positions.allSatisfy { owners[$0.slot] == owner } ? .shard(Int(owner)) : .keys(positions)
+        let owner = reader.owner(of: first)
+        return positions.allSatisfy { reader.owner(of: $0) == owner } ? .shard(owner) : .keys(positions)
     }
 
     func shard(_ index: Int) async throws -> CommandRunner.Shard {

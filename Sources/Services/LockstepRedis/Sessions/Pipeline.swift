@@ -10,8 +10,6 @@ struct Pipeline {
     private static let commandsMax = 512
     /// The size after which a pipeline gets no further command.
     private static let bytesMax = 128 << 10
-    /// The number of changes of the shard from which one transaction of all shards is cheaper than a request for each change.
-    private static let shardChangesMin = 32
 
     /// The first commands that were added.
     private struct Prefix {
@@ -19,7 +17,18 @@ struct Pipeline {
         var flags: Command.Flags = []
         /// The shard of the last command that has keys.
         var shard: Int?
-        var shardChanges = 0
+        var hasSeveralShards = false
+        /// The number of updates that would follow each other if the commands went to one shard at a time.
+        var updates = 0
+        /// True if a command has written since the shard has last changed.
+        var isInUpdate = false
+
+        /// Returns true if one transaction is faster than ``updates``. It takes about as long as an update for each of its rounds,
+        /// for each shard, and for every 16 commands.
+        func paysForTransaction(among shards: Int) -> Bool {
+            let rounds = 4
+            return updates >= rounds + shards + count / 16
+        }
     }
 
     private(set) var commands: [[ByteString]] = []
@@ -34,20 +43,20 @@ struct Pipeline {
     private var takesTransactions: Bool
     /// False for a subscriber, whose own message must follow the reply.
     private let takesPublications: Bool
-    /// False after a command whose reply or whose values should not pass through the logs.
+    /// False after a command whose values might have to pass through the logs.
     private var mayChangeShard: Bool
 
     var flags: Command.Flags { whole.flags }
 
     /// The shard of all keys; nil if they are in several shards.
-    var shard: Int? { whole.shardChanges == 0 ? whole.shard ?? 0 : nil }
+    var shard: Int? { whole.hasSeveralShards ? nil : whole.shard ?? 0 }
 
     /// Takes a session's next commands, of which `first` has been taken already. Returns nil if `first` has to run by itself.
     init?(beginningWith first: [ByteString], of session: Session) {
         let connection = session.connection
         let dispatcher = session.server.dispatcher
         takesTransactions = session.watched.isEmpty
-        mayChangeShard = dispatcher.hasFewWriters && session.refusedCount == 0
+        mayChangeShard = dispatcher.hasFewWriters && session.separateCount == 0
         takesPublications = session.subscriber.topics.isEmpty
         var next: [ByteString]? = first
         while let words = next {
@@ -59,7 +68,10 @@ struct Pipeline {
             else { break }
             next = connection.availableCommand()
         }
-        if whole.shardChanges < Self.shardChangesMin { whole = inOneShard }
+        if whole.hasSeveralShards, !whole.paysForTransaction(among: dispatcher.activeShards.count) {
+            session.separateCount = whole.count
+            whole = inOneShard
+        }
         if whole.count < commands.count {
             connection.putBack(commands[max(1, whole.count)...])
             commands.removeLast(commands.count - whole.count)
@@ -76,7 +88,7 @@ struct Pipeline {
         added.count += 1
         added.flags.formUnion(command.flags)
         if !isInTransaction { whole = added }
-        if whole.shardChanges == 0 { inOneShard = whole }
+        if !whole.hasSeveralShards { inOneShard = whole }
         return true
     }
 
@@ -88,10 +100,13 @@ struct Pipeline {
         guard dispatcher.hasSeveralShards else { return true }
         let positions = command.positions(in: words)
         guard case .shard(let shard) = dispatcher.route(for: positions) else { return false }
-        let isWriteOfOneKey = command.usesOnlyItsEntries && command.flags.contains(.write) && positions.count == 1
-        if !isWriteOfOneKey { mayChangeShard = false }
-        if let last = exchange(&added.shard, with: shard), last != shard { added.shardChanges += 1 }
-        return added.shardChanges == 0 || mayChangeShard
+        if !command.usesOnlyItsEntries || positions.count != 1 { mayChangeShard = false }
+        if let last = exchange(&added.shard, with: shard), last != shard {
+            added.hasSeveralShards = true
+            added.isInUpdate = false
+        }
+        if command.flags.contains(.write), !exchange(&added.isInUpdate, with: true) { added.updates += 1 }
+        return !added.hasSeveralShards || mayChangeShard
     }
 
     private mutating func addNodeCommand(_ command: Command, _ words: [ByteString]) -> Bool {

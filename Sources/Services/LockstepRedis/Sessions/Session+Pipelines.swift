@@ -69,7 +69,7 @@ extension Session {
                 request, by: pipeline.shard.map { .shard($0) } ?? .keys(positions(of: request)), flags: pipeline.flags,
                 after: attempt)
             guard response.count > 0 else {
-                refusedCount = pipeline.commands.count
+                separateCount = pipeline.commands.count
                 connection.putBack(pipeline.commands.dropFirst())
                 return await run(pipeline.commands[0])
             }
@@ -84,7 +84,7 @@ extension Session {
     private func finish(_ pipeline: Pipeline, with response: Response, _ receivers: [Topic: Int] = [:]) {
         if response.count < pipeline.commands.count { connection.putBack(pipeline.commands[response.count...]) }
         server.commandCount += response.count
-        refusedCount = max(0, refusedCount - response.count)
+        separateCount = max(0, separateCount - response.count)
         database = pipeline.database(after: response.count) ?? database
         noteWatched(response.watched ?? [])
         var start = 0

@@ -28,7 +28,7 @@ extension Session {
     /// Watches keys of several shards. Their versions need not be of one moment, because `EXEC` compares each of them.
     private func watchEach(_ keys: ArraySlice<ByteString>) async throws {
         var watched: [WatchedKey] = []
-        for (shard, keys) in Dictionary(grouping: keys, by: { server.dispatcher.owner(of: $0.keyPosition) }) {
+        for (shard, keys) in Dictionary(grouping: keys, by: { server.dispatcher.reader.owner(of: $0.keyPosition) }) {
             watched += try await perform(request([["watch"] + keys]), by: .shard(shard), asUpdate: false).watched ?? []
         }
         noteWatched(watched)

@@ -50,8 +50,8 @@ final class Session {
     var transaction: Transaction?
     var watched: [WatchedKey] = []
     var waiter: Waiters.Waiter?
-    /// The number of the next commands that the shards have refused to take together.
-    var refusedCount = 0
+    /// The number of the next commands that go to one shard at a time, because they are not fit for one transaction.
+    var separateCount = 0
     /// True after `QUIT`.
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
@@ -142,7 +142,9 @@ final class Session {
         case .command(let words):
             connection.putBack(CollectionOfOne(words))
             _ = RedisLoop.schedule(at: .now() + Self.turnPause) { self.beginTurn() }
-        case .nothingYet: activity = .idle
+        case .nothingYet:
+            activity = .idle
+            separateCount = 0
         case .end: end()
         }
         return nil

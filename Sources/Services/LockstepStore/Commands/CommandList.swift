@@ -7,13 +7,29 @@ package struct CommandList: Sendable, Sequence {
     package static let multi: [ByteString] = ["multi"]
     package static let exec: [ByteString] = ["exec"]
 
+    /// The size from which decoded commands share the memory of their message. Fewer bytes are copied faster.
+    private static let sharedBytesMin = 1 << 16
+
+    fileprivate enum Storage {
+        case own(ByteString)
+        case shared(Blob)
+
+        @inline(__always)
+        func withBytes<Value>(_ body: (UnsafeRawBufferPointer) throws -> Value) rethrows -> Value {
+            switch self {
+            case .own(let bytes): try bytes.withBytes(body)
+            case .shared(let blob): try blob.withUnsafeBytes(body)
+            }
+        }
+    }
+
     /// For each command the number of its words, and then each word after its length. A number is in groups of seven bits.
-    private let packed: ByteString
+    private let packed: Storage
 
     package init(_ commands: [[ByteString]]) {
         func size(of number: Int) -> Int { (Int.bitWidth - (number | 1).leadingZeroBitCount + 6) / 7 }
         let total = commands.reduce(0) { $1.reduce($0 + size(of: $1.count)) { $0 + size(of: $1.count) + $1.count } }
-        packed = ByteString(count: total) { bytes in
+        let all = ByteString(count: total) { bytes in
             var end = 0
             func append(_ number: Int) {
                 var rest = number
@@ -32,19 +48,20 @@ package struct CommandList: Sendable, Sequence {
                 }
             }
         }
+        packed = .own(all)
     }
 
-    init(bytes: [UInt8]) { packed = ByteString(bytes) }
+    init(bytes: [UInt8]) { packed = .own(ByteString(bytes)) }
 
-    var bytes: [UInt8] { packed.bytes }
+    var bytes: [UInt8] { packed.withBytes { Array($0) } }
 
-    package var byteCount: Int { packed.count }
+    package var byteCount: Int { packed.withBytes { $0.count } }
 
     package func makeIterator() -> Iterator { Iterator(packed: packed) }
 
     /// Ends early at bytes that are malformed, and returns no command without a name.
     package struct Iterator: IteratorProtocol {
-        fileprivate let packed: ByteString
+        fileprivate let packed: Storage
         fileprivate var offset = 0
 
         package mutating func next() -> [ByteString]? {
@@ -79,11 +96,15 @@ package struct CommandList: Sendable, Sequence {
 }
 
 extension CommandList: Codable, WireCodable {
-    package init(wire reader: inout WireReader) throws { packed = try reader.read() }
+    package init(wire reader: inout WireReader) throws {
+        var ahead = reader
+        let isLong = try ahead.readBytes { $0.count >= Self.sharedBytesMin }
+        packed = try isLong ? .shared(reader.read()) : .own(reader.read())
+    }
 
-    package func write(to writer: inout WireWriter) throws { try writer.write(packed) }
+    package func write(to writer: inout WireWriter) throws { try packed.withBytes { try writer.write(bytes: $0) } }
 
-    package init(from decoder: any Decoder) throws { packed = try ByteString(from: decoder) }
+    package init(from decoder: any Decoder) throws { packed = .own(try ByteString(from: decoder)) }
 
-    package func encode(to encoder: any Encoder) throws { try packed.encode(to: encoder) }
+    package func encode(to encoder: any Encoder) throws { try ByteString(bytes).encode(to: encoder) }
 }

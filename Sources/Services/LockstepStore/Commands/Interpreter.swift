@@ -31,6 +31,8 @@ final class Interpreter {
     @exclusivity(unchecked) var random = UpdateRandom(seed: 0)
     /// Nil only between two calls.
     @exclusivity(unchecked) private(set) var local: LocalKeys!
+    /// True if the call has the present state of all keys and scripts, so that no command needs a check.
+    @exclusivity(unchecked) private var hasEverything = false
     @exclusivity(unchecked) private(set) var isAtMemoryLimit = false
     /// True inside a transaction or a script, where no command may wait.
     @exclusivity(unchecked) var isNested = false
@@ -43,6 +45,7 @@ final class Interpreter {
 
     func run(_ requests: [Request], _ mode: Mode, _ local: LocalKeys, seed: UInt64) -> [Response] {
         self.local = local
+        hasEverything = local.containsAll && local.shardIndex == 0 && !local.passesUpdates
         random = UpdateRandom(seed: seed)
         isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
         defer {
@@ -174,13 +177,12 @@ final class Interpreter {
 
     /// Returns true if a command of a query may use a key that has a pending write.
     private func mustWait(_ words: [ByteString]) -> Bool {
-        guard local.passesUpdates, let command = command(of: words) else { return false }
+        guard !hasEverything, local.passesUpdates, let command = command(of: words) else { return false }
         return !command.declaresAllKeys || !command.positions(in: words).allSatisfy(local.isUpToDate)
     }
 
     /// Stops before a command whose keys or script this shard does not have.
     private func checkPresence(for words: [ByteString]) throws(Response.Stop) {
-        let hasEverything = local.containsAll && local.shardIndex == 0
         guard !hasEverything, let command = command(of: words) else { return }
         guard command.positions(in: words).allSatisfy(local.contains) else { throw .elsewhere }
         if request.watched == nil, command.flags.contains(.allKeys), !local.containsAll {

@@ -27,6 +27,9 @@ package final class LocalReader {
 
     package func add(_ shard: CommandRunner.Shard, at index: Int) { shards.add(shard.handle, at: index) }
 
+    /// Returns the shard that is believed to have a key.
+    package func owner(of position: KeyPosition) -> Int { owners.isEmpty ? 0 : Int(owners[position.slot]) }
+
     /// Answers a `GET` of a short string or of an absent key, which takes half as long without the interpreter. Returns false for any
     /// other `GET`. The caller must call ``finish()`` after a few of them.
     package func get(_ key: Key, to reply: inout Reply) -> Bool {
@@ -85,8 +88,7 @@ package final class LocalReader {
     /// Returns nil if the key cannot be read here now, and a nil entry if the key is absent.
     private func entry(of key: Key) -> Entry?? {
         let position = owners.isEmpty ? nil : key.keyPosition
-        let shard = position.map { Int(owners[$0.slot]) } ?? 0
-        return shards.value(of: key, at: position ?? key.keyPosition, inShard: shard)
+        return shards.value(of: key, at: position ?? key.keyPosition, inShard: position.map(owner(of:)) ?? 0)
     }
 
     private func fetch(_ key: Key, into fetched: FetchedEntries) -> Bool {

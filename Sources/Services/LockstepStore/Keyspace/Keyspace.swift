@@ -45,9 +45,14 @@ final class Keyspace {
     @exclusivity(unchecked) var work = 0
     /// The first time, in milliseconds, at which anything expires that ``entry(_:)`` has returned. Only a rehearsal resets and reads it.
     @exclusivity(unchecked) var firstDue = Int.max
+    /// True if ``now`` was read. Only a rehearsal resets and reads it.
+    @exclusivity(unchecked) var wasTimeRead = false
 
     /// The time of the call in milliseconds since 1970.
-    var now: Int { time.milliseconds }
+    var now: Int {
+        wasTimeRead = true
+        return time.milliseconds
+    }
 
     var entries: KeyedMap<ByteString, Entry> { _read { yield state.databases[database] } }
 
@@ -175,7 +180,7 @@ final class Keyspace {
         var version: Int64 = 0
         var mayExpire = false
         func replace(_ entry: inout Entry?) {
-            // The map hashes the former string and the new string.
+            // Hashing or freeing the former string takes time too.
             if case .string(let bytes) = entry?.value { work += bytes.count / 8 }
             former = entry.map(Revision.init)
             mayExpire = entry?.due != nil || new?.due != nil

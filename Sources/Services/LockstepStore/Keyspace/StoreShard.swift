@@ -375,12 +375,12 @@ extension StoreShard: CallSplitter {
         return try SplitCall.Decision(returning: [response], replacing: decision.replacements)
     }
 
-    func commit(_ parts: SlotBytes, header: [UInt8], preparedAt time: Timestamp) throws {
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
         let header: SplitRequest.Header = try WireReader.value(in: header)
         let own = settings
         settings = own ?? header.settings
         defer { settings = own }
-        try withKeyspace(for: header) { interpreter.perform(parts, $0, at: time) }
+        try withKeyspace(for: header) { interpreter.perform(parts, $0) }
     }
 
     private func withKeyspace<Result>(for header: SplitRequest.Header, _ body: (SplitRequest.Header) throws -> Result)

@@ -16,7 +16,8 @@ extension Interpreter {
         var bytes = 0
         let bytesMax = header.isPipeline ? Self.pipelineReplyBytesMax : Reply.bytesMax
         let shardTime = keys.time
-        keys.time = header.time(inShardAt: shardTime)
+        keys.time = header.start ?? shardTime
+        keys.wasTimeRead = false
         keys.firstDue = .max
         keys.work = 0
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
@@ -24,6 +25,7 @@ extension Interpreter {
             bytes = report.replies.reduce(bytes) { $0 + $1.count }
             if bytes > bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
             if reports.count == parts.count - 1 {
+                if keys.wasTimeRead { keys.firstDue = min(keys.firstDue, header.startExpiry) }
                 report.time = max(shardTime, keys.time).milliseconds
                 report.firstDue = keys.firstDue == .max ? nil : keys.firstDue
             }
@@ -34,10 +36,10 @@ extension Interpreter {
     }
 
     /// Runs some parts for good. They meet no limit, because their rehearsal has met none.
-    func perform(_ parts: SlotBytes, _ header: SplitRequest.Header, at time: Timestamp) {
+    func perform(_ parts: SlotBytes, _ header: SplitRequest.Header) {
         // The commands keep the time of their rehearsal, but their versions must be later than the shard's last update.
         keys.state.lastVersion = max(keys.state.lastVersion, keys.time.nanoseconds)
-        keys.time = header.time(inShardAt: time)
+        keys.time = header.start ?? keys.time
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             keys.work = 0
             _ = run(part, in: slot, header)

@@ -116,6 +116,10 @@ final class SplitDecision {
         let replies = slots.map { nextReply(of: $0) }
         switch spread {
         case .listMove: moveElement(words, slots, replies)
+        case .allAbsent:
+            let areAbsent = replies.allSatisfy { $0.number == 0 }
+            if !areAbsent { discard(slots) }
+            interpreter.reply.flag(areAbsent)
         case .setMove:
             // A missing source hides a destination of the wrong type.
             let reply = replies[0].number > 0 && replies[2].isError ? replies[2] : replies[1]

@@ -14,15 +14,16 @@ struct SplitRequest {
         let isNested: Bool
         /// The settings that concern the request. A slot may move to a shard that has no settings yet.
         let settings: Settings
-        /// The time at which a shard has accepted an update; nil for a query.
+        /// The time at which a shard has accepted an update, which is the time of its commands in all slots; nil for a query.
         let start: Timestamp?
 
         /// True if the commands could also run one by one.
         var isPipeline: Bool { isNested && request.watched == nil }
 
-        /// Returns the time of the commands in a shard. All shards use ``start``, unless that would change a lifetime by a second.
-        func time(inShardAt own: Timestamp) -> Timestamp {
-            if let start, abs(own.milliseconds - start.milliseconds) < 1000 { start } else { own }
+        /// The time in milliseconds from which ``start`` is too old for commands that use it. The request is then repeated, but only once.
+        var startExpiry: Int {
+            guard let start, request.conflicts == nil else { return .max }
+            return start.milliseconds + 1000
         }
     }
 

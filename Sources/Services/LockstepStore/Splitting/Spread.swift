@@ -8,6 +8,8 @@ enum Spread: Int, Codable, Sendable {
     case same
     /// Only the first key that has an element gives it up, as for `BLPOP`.
     case firstPop
+    /// The keys are set only if none of them exists, as for `MSETNX`.
+    case allAbsent
     case listMove
     case setMove
     /// The reply has the streams that have entries.
@@ -34,6 +36,9 @@ enum Spread: Int, Codable, Sendable {
         case "mget": return (.elements, keys.map { ($0, [name, $0]) })
         case "mset" where !words.count.isMultiple(of: 2):
             return (.same, words[1...].pairs.map { ($0, [name, $0, $1]) })
+        case "msetnx" where !words.count.isMultiple(of: 2):
+            let checks: [Piece] = keys.map { ($0, ["exists", $0]) }
+            return (.allAbsent, checks + words[1...].pairs.map { ($0, ["set", $0, $1]) })
         case "blpop", "brpop", "bzpopmin", "bzpopmax":
             guard isShort(words.suffix(1)) else { return nil }
             return (.firstPop, keys.map { ($0, [name, $0, words[words.count - 1]]) })

@@ -141,7 +141,10 @@ extension ByteString: ShardKey, WireCodable {
 
     package init(wire reader: inout WireReader) throws { self = try reader.readBytes(Self.init(copying:)) }
 
-    package func write(to writer: inout WireWriter) throws { try withBytes { try writer.write(bytes: $0) } }
+    package func write(to writer: inout WireWriter) throws {
+        if case .heap(let heap) = storage { return try heap.write(to: &writer) }
+        try withBytes { try writer.write(bytes: $0) }
+    }
 
     package init(from decoder: any Decoder) throws {
         self.init(try decoder.singleValueContainer().decode([UInt8].self))

@@ -28,9 +28,13 @@ package struct ClientRequestHandler: Sendable {
         where !channel.queue.throttle.isClosed:
             try checkCalls(arguments, of: method, channel)
             let deadline = channel.deadline(forClientWith: timeout, bytes: arguments.count)
-            let sent = try channel.queue.trySend(
-                .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
-                for: .pipelining(deadline: deadline))
+            let sent = try withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
+                try channel.queue.trySend(
+                    .ofClient(
+                        method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds,
+                        lent: scratch),
+                    for: .pipelining(deadline: deadline))
+            }
             guard let sent else { return false }
             sent.whenAnswered { reply(.outcome(number, of: sent)) }
             return true

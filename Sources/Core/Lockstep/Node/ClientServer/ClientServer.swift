@@ -62,6 +62,8 @@ package final class ClientGuest: SocketLink {
     /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
+    /// The function with which any thread answers this client; nil before the first request.
+    var reply: ClientRequestHandler.Reply?
     /// The queues in which the client's requests to a group begin in order.
     var ways: [Way: AsyncStream<Job>.Continuation] = [:]
     /// The requests in ``ways`` that have not begun. A later request must not pass them.

@@ -149,10 +149,13 @@ package final class ClientServerLoop: SocketLoop {
 
     /// Returns the function with which any thread answers a client. That thread sends a short answer itself if the loop rests.
     private func replying(to guest: ClientGuest) -> ClientRequestHandler.Reply {
-        { [lender, number = guest.connection.number] message in
+        if let reply = guest.reply { return reply }
+        let reply: ClientRequestHandler.Reply = { [lender, number = guest.connection.number] message in
             if lender.borrow({ $0.replyAlone(message, to: number) }) == true { return }
             lender.orders.give(.reply(to: number, message))
         }
+        guest.reply = reply
+        return reply
     }
 
     /// Sends the short answer to a client's only request. Returns false, and does nothing, for any other message.

@@ -70,6 +70,7 @@ final class MemoryWatch: Sendable {
 
     /// Applies a sample to all groups.
     func note(usedBytes: Int) {
+        registry.spareMemoryBytes.store(max(0, limitBytes - usedBytes), ordering: .relaxed)
         let wasAtLimit = isAtLimit
         isFull.store(usedBytes >= (wasAtLimit ? resumeBytes : limitBytes), ordering: .relaxed)
         guard isAtLimit || wasAtLimit else { return }

@@ -251,6 +251,9 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The node's logger.
     package var logger: Logger { registry.logger }
 
+    /// The bytes that this node may still allocate. They differ between replicas, so no update may depend on them.
+    package var spareMemoryBytes: Int { registry.spareMemoryBytes.load(ordering: .relaxed) }
+
     /// Logs the error of a timer that a shard has postponed.
     package func noteTimer(_ outcome: EncodedOutcome) {
         guard case .failure(let error) = outcome.answer, skipError != nil || (!isReplaying && place == 0) else {

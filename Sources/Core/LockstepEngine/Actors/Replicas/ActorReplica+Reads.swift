@@ -30,7 +30,7 @@ extension ActorReplica {
 
     private func markKeys(of record: LogRecord, _ finder: any KeyFinder, on actor: isolated Actor) {
         pendingKeys.time = Timestamp(nanoseconds: record.end.time)
-        record.forEach { entry, _ in
+        record.forEachEntry { entry in
             pendingKeys.mark(
                 entry.kind == .update ? keys(of: entry.payload, finder, on: actor) : nil, until: record.end.index)
         }
@@ -44,6 +44,7 @@ extension ActorReplica {
         switch header.kind {
         case .call, .clientCall, .forwarded, .askedQuery: break
         case .session where !(actor is any ClientAware), .tick: return []
+        case .part where MessagePart(message)?.isLast == false: return []
         default: return nil
         }
         system.beginQuery(from: system.place)

@@ -28,6 +28,8 @@ package final class GroupRegistry: Sendable {
     private let state = Mutex(State())
     /// The error for new updates while the node is at its memory limit. Its lock is taken before that of `state`.
     private let memoryRefusal = Mutex<LockstepError?>(nil)
+    /// The bytes by which the process is below its memory limit, as of the last sample; `.max` without a limit.
+    package let spareMemoryBytes = Atomic(Int.max)
 
     private struct State {
         var groups: [GroupID: CallChannel] = [:]

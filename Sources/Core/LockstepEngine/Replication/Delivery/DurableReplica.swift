@@ -51,6 +51,8 @@ package final class DurableReplica: Replica {
     /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the
     /// senders wait.
     private static let heldBytesMax = 8 << 20
+    /// The size from which an entry begins a record. A record that grows copies its earlier entries.
+    private static let longEntryBytes = 1 << 15
 
     enum Stage {
         case loading
@@ -170,6 +172,7 @@ package final class DurableReplica: Replica {
             waiting?.fail(refusal, queries: refusal)
             return hold(.message(KeptMessage(message), nil))
         }
+        if message.payload.count >= Self.longEntryBytes { flush() }
         open.append(LogEntry(.update, sender: message.sender, time: header.stamp, payload: message.payload))
         if let waiting { callers.append((open.end.index, waiting)) }
         if open.isFull { flush() }

@@ -46,10 +46,11 @@ package typealias EncodedAnswer = Result<[UInt8], LockstepError>
 extension EncodedAnswer {
     /// Creates an answer from a closure that encodes a method's result.
     init(_ encode: (inout WireWriter) throws -> Void) {
-        var writer = WireWriter()
         do {
-            try encode(&writer)
-            self = .success(writer.bytes)
+            self = try WireWriter.withTemporary { writer in
+                try encode(&writer)
+                return .success(writer.bytes)
+            }
         } catch {
             self = .failure(
                 LockstepError(.noAnswer, "\(EncodedOutcome.unencodableResult): \(error)", cause: error))

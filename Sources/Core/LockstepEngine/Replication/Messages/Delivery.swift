@@ -8,10 +8,21 @@ public struct Delivery: Sendable {
     @usableFromInline let isEncoded: Bool
     private var encoded: Encoded?
 
-    /// A box for the answer, because few calls have one.
-    private final class Encoded: Sendable {
-        let answer: EncodedAnswer
-        init(_ answer: EncodedAnswer) { self.answer = answer }
+    /// An answer in one word, because few calls have one.
+    private enum Encoded {
+        case result([UInt8])
+        indirect case failure(LockstepError)
+
+        init(_ answer: EncodedAnswer) {
+            do { self = .result(try answer.get()) } catch { self = .failure(error) }
+        }
+
+        var answer: EncodedAnswer {
+            switch self {
+            case .result(let bytes): .success(bytes)
+            case .failure(let error): .failure(error)
+            }
+        }
     }
 
     /// True if a caller needs the method's result.

@@ -26,13 +26,13 @@ package struct ClientCallID: Sendable, Hashable, Codable {
     /// Reads the ID at the start of the bytes; nil if no correct member could have written it.
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= Self.size else { return nil }
-        let words = (0..<5).map {
-            UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self))
+        func word(_ index: Int) -> UInt64 {
+            UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self))
         }
-        session = SessionKey(opened: words[0], nonce: words[1])
-        sequence = words[2]
-        settled = words[3]
-        previous = words[4]
+        session = SessionKey(opened: word(0), nonce: word(1))
+        sequence = word(2)
+        settled = word(3)
+        previous = word(4)
         guard isPossible else { return nil }
     }
 
@@ -70,9 +70,9 @@ extension CallArguments {
     /// The message of a client's update; the arguments are encoded already.
     package static func ofClient(
         _ method: UInt32, _ id: ClientCallID, baggage: [UInt8], arguments: [UInt8],
-        stamp: Int64
+        stamp: Int64, lent memory: UnsafeMutableRawBufferPointer = .init(start: nil, count: 0)
     ) -> CallArguments {
-        var call = CallArguments()
+        var call = CallArguments(lent: memory)
         let size = ClientCallID.size + baggage.count
         call.begin(CallHeader(.clientCall, method: method, baggageSize: size, stamp: stamp))
         call.withWriter { id.writeFixed(to: &$0) }
