@@ -53,9 +53,16 @@ int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_
 
 int lockstep_file_identity(const char *path, uint64_t *device, uint64_t *inode) {
     struct statx status;
-    if (statx(AT_FDCWD, path, 0, STATX_INO, &status) != 0) return -errno;
-    *device = makedev(status.stx_dev_major, status.stx_dev_minor);
-    *inode = status.stx_ino;
+    if (statx(AT_FDCWD, path, 0, STATX_INO, &status) == 0) {
+        *device = makedev(status.stx_dev_major, status.stx_dev_minor);
+        *inode = status.stx_ino;
+        return 0;
+    }
+    // The profile of a container may forbid statx.
+    struct stat plain;
+    if (stat(path, &plain) != 0) return -errno;
+    *device = plain.st_dev;
+    *inode = plain.st_ino;
     return 0;
 }
 

@@ -7,6 +7,7 @@ import pickle
 import signal
 import subprocess
 import sys
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -169,6 +170,28 @@ def test_updates_run_once_and_a_watch_misses_none_while_members_die(processes, a
 
         assert sorted(threads.map(add, range(300))) == list(range(1, 301))
         assert [next(changes).value.total for _ in range(300)] == list(range(1, 301))
+
+
+@pytest.mark.parametrize("victim", range(3))
+def test_updates_of_several_shards_survive_the_death_of_a_member(processes, actors, name, victim):
+    members = processes.gallery(name)
+    with lockstep.connect(name) as client, ThreadPoolExecutor(3) as threads:
+        tills = client.group(actors.Tills)
+        # Each of these keys is in another shard. The stopped member keeps the client's requests open until its death.
+        assert [tills.move(0, key, key) for key in "abcd"] == [None] * 4
+        members[victim].send_signal(signal.SIGSTOP)
+        moves = threads.map(lambda payee: tills.move(1, "b", payee), "acd")
+        time.sleep(0.2)
+        members[victim].kill()
+        assert len(list(moves)) == 3
+        assert tills.balance("b") == -3
+
+
+def test_an_update_without_any_time_is_not_sent(gallery):
+    total = gallery.total()
+    with pytest.raises(lockstep.NotExecuted):
+        gallery.within(1e-9).add(1)
+    assert gallery.total() == total
 
 
 def test_an_update_past_its_deadline_has_an_outcome_to_ask_for(processes, actors, name):

@@ -1,5 +1,6 @@
 import Distributed
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import Lockstep
@@ -73,6 +74,31 @@ struct CrossShardTests {
         }
     }
 
+    @Test("A query of several shards never runs on half of an update, not even in an attempt that is given up")
+    func opacity() async throws {
+        try await withCluster(of: 1) { nodes in
+            let crates = try await nodes[0].host("crates", shards: 2) { Crates(actorSystem: $0) }
+            try await crates.add([1], to: ["a", "b"])
+            for disturbedStep in 1...4 {
+                let steps = Mutex(0)
+                let read = try OptimisticRead(
+                    call: call("read(_:)"), keys: ["b".digest, "a".digest],
+                    router: ShardRouter(crates.shards.groups, injectedBug: nil), deadline: .max
+                ) { shard, step in
+                    steps.withLock { $0 += 1 }
+                    if steps.withLock({ $0 }) == disturbedStep { try await crates.add([1], to: ["a", "b"]) }
+                    let answer: ReadStep.Answer = try await crates.shards.shard(shard).group.ask(.readStep, step)
+                    if case .outcome(let outcome) = answer {
+                        let lists: [[UInt8]] = try WireReader.value(in: outcome.value)
+                        #expect(lists[0] == lists[1])
+                    }
+                    return answer
+                }
+                #expect(try await read.run() != nil)
+            }
+        }
+    }
+
     @Test("A step of a read refuses to run an update")
     func forgedStep() async throws {
         try await withCluster(of: 1) { nodes in
@@ -80,7 +106,7 @@ struct CrossShardTests {
             try await crates.add([1], to: ["b"])
             let shard = try await crates.shards.shard(0)
             let error = await #expect(throws: LockstepError.self) {
-                _ = try await step(.run(call("add(_:to:)"), []), of: "b", at: shard)
+                _ = try await step(.run(call("add(_:to:)"), [], RecentWrites().stamp(at: 0)), of: "b", at: shard)
             }
             #expect(error?.code == .unsupported)
         }
@@ -108,22 +134,24 @@ struct CrossShardTests {
         }
     }
 
-    @Test("A resize is refused while any member lacks the memory to move the largest entry", arguments: [0, 1])
-    func resizeWithoutMemory(tightNode: Int) async throws {
+    @Test(
+        "A resize is refused while any member lacks the memory to move the largest entries of all shards",
+        arguments: [(0, 20), (1, 40)])
+    func resizeWithoutMemory(tightNode: Int, spareMiB: Int) async throws {
         try await withCluster(of: 2, configure: { $0.memoryLimitBytes = .max }) { nodes in
-            async let other = nodes[1].host("crates", shards: 1) { Crates(actorSystem: $0) }
-            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            async let other = nodes[1].host("crates", shards: 3) { Crates(actorSystem: $0) }
+            let crates = try await nodes[0].host("crates", shards: 3) { Crates(actorSystem: $0) }
             _ = try await other
-            try await crates.add(Array(repeating: 7, count: 5 << 20), to: ["a"])
+            for key in ["a", "c"] { try await crates.add(Array(repeating: 7, count: 3 << 20), to: [key]) }
             let watch = try #require(
                 MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
-            watch.note(usedBytes: 80 << 20)
-            let error = await #expect(throws: LockstepError.self) { try await crates.shards.resize(to: 2) }
-            #expect(error?.message.contains("has changed nothing. The key \"a\"") == true)
-            #expect(error?.message.contains("only 20 MiB below") == true)
-            watch.note(usedBytes: 70 << 20)
-            try await crates.shards.resize(to: 2)
-            #expect(try await crates.shards.verify().map(\.entries) == [0, 1])
+            watch.note(usedBytes: (100 - spareMiB) << 20)
+            let error = await #expect(throws: LockstepError.self) { try await crates.shards.resize(to: 1) }
+            #expect(error?.message.contains("has changed nothing. The key") == true)
+            #expect(error?.message.contains("only \(spareMiB) MiB below") == true)
+            watch.note(usedBytes: 50 << 20)
+            try await crates.shards.resize(to: 1)
+            #expect(try await crates.shards.verify().map(\.entries) == [2, 0, 0])
         }
     }
 

@@ -104,6 +104,19 @@ struct CostTests {
         }
     }
 
+    @Test("The writes around a read with a long reply still share their updates", arguments: [0, 40])
+    func longRead(laterWrites: Int) async throws {
+        try await withStore(nodes: 1, shards: 2) { store in
+            try await store.fill()
+            try await store.clients[0]("SETRANGE c 40000 x")
+            let writes = (0..<40).map { ["DEL", ["a", "b"][$0 % 2]] }
+            let updates = try await store.updates {
+                _ = try await store.clients[0].replies(to: writes + [["GET", "c"]] + writes.prefix(laterWrites))
+            }
+            #expect(updates <= (laterWrites == 0 ? 12 : 30))
+        }
+    }
+
     @Test("The kept hash of a long value is the hash of its bytes", arguments: [4096, 4097, 5000])
     func keptHash(count: Int) {
         let bytes = (0..<count).map { UInt8($0 % 251) }

@@ -56,7 +56,8 @@ struct SplitRequestTests {
     func allAbsent() async throws {
         try await withStore(nodes: 1, shards: 4) { store in
             let client = store.clients[0]
-            #expect(try await client("RPUSH c x", "MSETNX a 1 c 2 b 3") == "0")
+            try await client("RPUSH c x")
+            #expect(try await client("MSETNX a 1 c 2 b 3") == "0")
             #expect(try await client("MSETNX a 4 b 5 a 6") == "1")
             #expect(try await client("MULTI", "MSETNX a 7 d 8", "RPUSH c y", "EXEC") == "[0, 2]")
             #expect(try await client("MGET a b d") == "[6, 5, nil]")

@@ -1,6 +1,7 @@
 import CLockstep
 
 /// A point in time, in nanoseconds since the beginning of 1970.
+@Wire
 public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
     /// The nanoseconds since the beginning of 1970, in Unix time.
     public let nanoseconds: Int64

@@ -86,9 +86,11 @@ extension StateCollection {
     }
 
     /// Reads a collection of this type's shape.
+    @inlinable
     public init(wire reader: inout WireReader) throws { try self.init(wire: &reader) { try $0.add(from: &$1) } }
 
     /// Reads a collection with a form of ``add(from:)`` that the compiler has specialized for the caller's types.
+    @usableFromInline
     package init(wire reader: inout WireReader, adding addNext: (inout Self, inout WireReader) throws -> Bool) throws {
         self.init()
         let start = reader.offset

@@ -83,7 +83,7 @@ public struct WireWriter: ~Copyable, Sendable {
     /// Calls `body` with a writer that allocates nothing for short values.
     @inlinable @inline(__always)
     package static func withTemporary<Value>(_ body: (inout WireWriter) throws -> Value) rethrows -> Value {
-        try withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
+        try withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 8) { scratch in
             var writer = WireWriter(lent: scratch)
             return try body(&writer)
         }

@@ -77,6 +77,9 @@ extension Connection {
         var bytes = exchange(&buffer, with: [])
         message.encode(into: &bytes)
         buffer = bytes
+        let isPlain = descriptor == nil && bytes.count <= ControlLimit.messageBytesMax
+        // A message that cannot leave at once meets its error again in the outbox.
+        if isPlain, waitingBytes == 0, socket?.send(bytes, numbers: []) == 0 { return true }
         let lane = message.lane
         waitingBytes += bytes.count
         if bytes.count > ControlLimit.messageBytesMax {
@@ -107,7 +110,7 @@ extension Connection {
     /// Sends waiting messages, as far as there is room. Returns false if the connection is broken.
     func flush() -> Bool {
         retryAt = .max
-        while let (bytes, descriptor) = nextToSend(), let socket {
+        while waitingBytes > 0, let (bytes, descriptor) = nextToSend(), let socket {
             switch -socket.send(bytes, numbers: descriptor.map { [$0.number] } ?? []) {
             case 0:
                 outbox.removeFirst()

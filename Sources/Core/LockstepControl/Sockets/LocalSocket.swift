@@ -46,8 +46,7 @@ package struct LocalSocket: ControlSocket {
         return withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
             var count = UInt32(numbers.count)
             let room = min(size, ControlLimit.messageBytesMax)
-            if bytes.capacity < room { bytes = Array(repeating: 0, count: room) }
-            while bytes.count < room { bytes.append(0) }
+            if bytes.count < room { bytes += repeatElement(0, count: room - bytes.count) }
             let length = lockstep_receive(descriptor.number, &bytes, room, numbers.baseAddress, &count)
             bytes.removeLast(bytes.count - max(length, 0))
             for number in numbers.prefix(Int(count)) { descriptors.append(Descriptor(owning: number)) }

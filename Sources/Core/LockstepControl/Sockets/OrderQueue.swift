@@ -5,6 +5,8 @@ package final class OrderQueue<Order: Sendable>: Sendable {
     package let wake: PollWake
     /// Nil once the queue is closed.
     private let orders = Mutex<[Order]?>([])
+    /// True while `orders` is empty and not nil. It changes under their lock, and polling threads read it without that lock.
+    private let isIdle = Atomic(true)
 
     package init() throws(RendezvousError) { wake = try PollWake() }
 
@@ -12,13 +14,14 @@ package final class OrderQueue<Order: Sendable>: Sendable {
     package var isClosed: Bool { orders.withLock { $0 == nil } }
 
     /// True if the loop runs, and no order waits for it.
-    package var isEmpty: Bool { orders.withLock { $0?.isEmpty == true } }
+    package var isEmpty: Bool { isIdle.load(ordering: .acquiring) }
 
     /// Adds an order and wakes the loop. Returns false if the loop has ended.
     @discardableResult
     package func give(_ order: Order) -> Bool {
         let count = orders.withLock { orders in
             orders?.append(order)
+            isIdle.store(false, ordering: .releasing)
             return orders?.count
         }
         // Later orders are taken together with the first.
@@ -34,11 +37,21 @@ package final class OrderQueue<Order: Sendable>: Sendable {
     }
 
     /// Removes and returns all orders. The loop clears ``wake`` before this call, never after it.
-    package func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
+    package func take() -> [Order] {
+        orders.withLock { orders in
+            guard let taken = orders else { return [] }
+            orders = []
+            isIdle.store(true, ordering: .releasing)
+            return taken
+        }
+    }
 
     /// Refuses further orders, and returns the orders that were not taken.
     func close() -> [Order] {
         wake.close()
-        return orders.withLock { $0.take() } ?? []
+        return orders.withLock { orders in
+            isIdle.store(false, ordering: .releasing)
+            return orders.take() ?? []
+        }
     }
 }

@@ -21,7 +21,7 @@ protocol ShardLinks: Sendable {
     /// Returns when a shard has answered an ordered read, and so can run updates.
     func probe(_ shard: Int, by deadline: Int64) async throws
 
-    func checkMove(of slots: Range<Int>, at shard: Int, within timeout: Duration) async throws -> MoveCheck
+    func checkMove(_ request: MoveCheck.Request, at shard: Int, within timeout: Duration) async throws -> MoveCheck
 }
 
 /// The groups of a sharded actor in this process. A member hosts each shard at its first use, and a client opens a session with it.
@@ -128,20 +128,33 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         }
     }
 
-    func checkMove(of slots: Range<Int>, at shard: Int, within timeout: Duration) async throws -> MoveCheck {
+    func checkMove(_ request: MoveCheck.Request, at shard: Int, within timeout: Duration) async throws -> MoveCheck {
         try await withGroup(shard) { group in
             var group = group
             group.timeout = timeout.nanoseconds
-            return try await group.ask(.checkMove, slots)
+            return try await group.ask(.checkMove, request)
         }
     }
 
     // MARK: - For the router
 
+    /// Repeats a query of the runtime whose member has died, as a client would repeat the update that waits for the answer.
+    private func outlivingMembers<Value>(until deadline: Int64, _ query: () async throws -> Value) async throws -> Value
+    {
+        let start = now()
+        while true {
+            do {
+                return try await query()
+            } catch let error as LockstepError where error.code == .noAnswer && now() < deadline {
+                try await pause(since: start)
+            }
+        }
+    }
+
     func probe(_ shard: Int, by deadline: Int64) async throws {
         do {
-            let _: [TicketOutcome] = try await withGroup(shard) {
-                try await $0.ending(by: deadline).ask(.outcomes, [Int64]())
+            let _: [TicketOutcome] = try await outlivingMembers(until: deadline) {
+                try await withGroup(shard) { try await $0.ending(by: deadline).ask(.outcomes, [Int64]()) }
             }
         } catch let error as LockstepError where error.code == .noAnswer || error.code == .outcomeUnknown {
             throw LockstepError(
@@ -153,7 +166,9 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 
     func layout(by deadline: Int64) async throws -> SlotLayout {
         do {
-            return try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
+            return try await outlivingMembers(until: deadline) {
+                try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
+            }
         } catch let error as LockstepError where error.code == .noAnswer {
             throw LockstepError(
                 .notExecuted,

@@ -140,13 +140,14 @@ public struct KeyedMapVisit {
 
     @inlinable
     mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
+        let triesValues = !(Value.self is any AlwaysDecodable.Type)
         for rank in chosen.map(map.ranks(ofDigests:)).joined() where isComplete {
             let (_, key, value) = map.entry(at: rank)
             checkEntry(of: "\(key)", in: name) { writer in
                 try KeyedMap<Key, Value>.write((key, value), to: &writer)
             } read: { reader in
                 _ = try reader.read(Key.self)
-                _ = try reader.read(Value.self)
+                if triesValues { _ = try reader.read(Value.self) }
             }
         }
     }
@@ -158,12 +159,11 @@ public struct KeyedMapVisit {
     ) {
         func quotedKey() -> String { String(key().prefix(ShardLog.quotedKeyLength)) }
         do {
-            let (bytes, memory) = try MoveMemory.encode(within: spareMemoryBytes, write)
-            try WireReader.readAll(of: bytes, read)
+            let (size, memory) = try MoveMemory.measure(within: spareMemoryBytes, write: write, read: read)
             let mostSoFar = largest?.memoryBytes ?? MoveMemory.negligibleBytes
             if memory > mostSoFar { largest = MoveCheck.LargeEntry(map: map, key: quotedKey(), memoryBytes: memory) }
             entriesLeft -= 1
-            bytesLeft -= bytes.count
+            bytesLeft -= size
         } catch {
             let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
             obstacle = MoveCheck.Obstacle(map: map, key: quotedKey(), reason: reason)

@@ -139,29 +139,29 @@ package struct ShardControl: Sendable {
         try await moveSlots(toShards: count, progress: progress)
     }
 
-    /// Describes the first entry that a resize would have to move, and that cannot travel; nil if there is no such entry.
-    private func firstObstacle(from layout: SlotLayout, toShards count: Int) async throws -> String? {
-        for move in layout.moves(toShards: count) {
+    /// Returns the first entry that a resize would have to move, and that cannot travel; nil if there is no such entry.
+    private func firstObstacle(from layout: SlotLayout, toShards count: Int) async throws -> MoveCheck.Obstacle? {
+        let moves = layout.moves(toShards: count)
+        guard !moves.isEmpty else { return nil }
+        // The checks take memory themselves, so the members are asked first. A member that does not answer is leaving.
+        let spareBytes = try await map.all.spareMemoryBytes().compactMap { try? $0.value }.min() ?? .max
+        var largestBySource: [Int: MoveCheck.LargeEntry] = [:]
+        for move in moves {
             for var unchecked in move.slots {
                 while !unchecked.isEmpty {
-                    let check = try await links.checkMove(of: unchecked, at: move.from, within: timeout)
-                    if let entry = try await obstacle(in: check) {
-                        return "The key \"\(entry.key)\" of \"\(entry.map)\" cannot move. \(entry.reason)"
-                    }
+                    let request = MoveCheck.Request(slots: unchecked, spareBytes: spareBytes)
+                    let check = try await links.checkMove(request, at: move.from, within: timeout)
+                    if let obstacle = check.obstacle { return obstacle }
+                    if let entry = check.largest { largestBySource.merge([move.from: entry], uniquingKeysWith: max) }
                     unchecked = check.unchecked
                 }
             }
         }
-        return nil
-    }
-
-    /// Returns the obstacle that one replica has found, or its largest entry if any other member lacks the memory for that entry.
-    private func obstacle(in check: MoveCheck) async throws -> MoveCheck.Obstacle? {
-        guard check.obstacle == nil, let entry = check.largest else { return check.obstacle }
-        let spareBytes = try await map.all.spareMemoryBytes().map { try $0.value }.min() ?? .max
-        guard entry.memoryBytes > spareBytes else { return nil }
-        return MoveCheck.Obstacle(
-            map: entry.map, key: entry.key, reason: MoveMemory.refusal(spareBytes: spareBytes).message)
+        // All sources move at once.
+        let needed = largestBySource.values.reduce(0) { $0 + $1.memoryBytes }
+        guard needed > spareBytes, let largest = largestBySource.values.max() else { return nil }
+        let refusal = MoveMemory.refusal(needing: needed, spareBytes: spareBytes)
+        return MoveCheck.Obstacle(map: largest.map, key: largest.key, reason: refusal.message)
     }
 
     /// Orders the moves of a resize, and waits for their end.
@@ -184,7 +184,7 @@ package struct ShardControl: Sendable {
         let isSuperseded = after.count != count || after.movingSlots > 0
         guard !isSuperseded, !after.layout.moves(toShards: count).isEmpty else { return }
         let obstacle = try await firstObstacle(from: after.layout, toShards: count)
-        let cause = obstacle ?? "An entry could not move at that time."
+        let cause = obstacle?.description ?? "An entry could not move at that time."
         throw LockstepError(
             .encodingFailed,
             """

@@ -1,6 +1,7 @@
 /// A query whose keys are not all free in one shard, as its caller runs it.
 ///
-/// The copies are taken before the query runs, and are valid after it has run. So the query has seen the state of that moment.
+/// The query sees the state at the moment of its runner's stamp: the copies are taken before that moment, and are validated after it.
+/// The method runs last, because it may crash on a state that has never existed.
 struct OptimisticRead: Sendable {
     /// The number of attempts after which the query runs as a transaction, which cannot starve.
     private static let attemptsMax = 5
@@ -52,10 +53,15 @@ struct OptimisticRead: Sendable {
                 return EncodedOutcome(EncodedAnswer(failure: ShardUpdate.tooLarge))
             }
         }
-        let answers = try await askAll([(runner.key, ReadStep(keys: runner.value, work: .run(call, copies)))])
-        guard case .outcome(let outcome) = answers[0] else { return nil }
-        if router.injectedBug == .noValidation { return outcome }
-        _ = try await askAll(zip(others, copies).map { ($0.key, ReadStep(keys: $0.value, work: .validate($1.stamp))) })
+        func askRunner(to work: ReadStep.Work) async throws -> ReadStep.Answer {
+            try await askAll([(runner.key, ReadStep(keys: runner.value, work: work))])[0]
+        }
+        guard case .stamp(let stamp) = try await askRunner(to: .stamp) else { return nil }
+        if router.injectedBug != .noValidation {
+            _ = try await askAll(
+                zip(others, copies).map { ($0.key, ReadStep(keys: $0.value, work: .validate($1.stamp))) })
+        }
+        guard case .outcome(let outcome) = try await askRunner(to: .run(call, copies, stamp)) else { return nil }
         return outcome
     }
 

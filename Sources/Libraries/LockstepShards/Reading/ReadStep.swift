@@ -1,10 +1,12 @@
-/// One query of an optimistic read. The read copies the keys of all shards but one, runs in that shard, and then validates the copies.
+/// One query of an optimistic read. The read copies the keys of all shards but one, validates the copies, and then runs in that one shard.
 @Wire
 struct ReadStep: Codable, Sendable {
     @Wire
     enum Work: Codable, Sendable {
         case copy(EncodedCall)
-        case run(EncodedCall, [Copy])
+        case stamp
+        /// Runs the query, unless the shard's own keys were written since the stamp.
+        case run(EncodedCall, [Copy], RecentWrites.Stamp)
         case validate(RecentWrites.Stamp)
     }
 
@@ -25,6 +27,7 @@ struct ReadStep: Codable, Sendable {
     @Wire
     enum Answer: Codable, Sendable {
         case copy(Copy)
+        case stamp(RecentWrites.Stamp)
         case outcome(EncodedOutcome)
         case valid
         /// The read must begin again. The slots in `moved` are in other shards.

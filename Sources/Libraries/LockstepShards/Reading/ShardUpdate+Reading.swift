@@ -12,20 +12,29 @@ extension ShardUpdate {
         }
         switch step.work {
         case .copy(let call): return try copy(step.keys, for: checked(call))
-        case .run(let call, let copies):
+        case .stamp: return .stamp(takeStamp())
+        case .run(let call, let copies, let stamp):
             let split = try split(checked(call))
             let fits = copies.allSatisfy { $0.level <= system.context.level && ($0.reports == nil) == (split == nil) }
-            guard fits else { return Self.conflict }
+            guard fits, areUnchanged(step.keys, since: stamp) else { return Self.conflict }
             guard let split else { return run(call, with: copies) }
             var reports = try reports(on: split.parts.only(slots), header: split.header)
             for copy in copies { reports.merge(copy.reports ?? [:]) { own, _ in own } }
             guard reports.count == split.parts.count else { return Self.conflict }
             return .outcome(decide(split.rule, reports: reports, header: split.header).0)
-        case .validate(let stamp):
-            let isUnchanged =
-                stamp.version == system.context.version || shard.scope.writes?.lacks(step.keys, since: stamp) == true
-            return isUnchanged ? .valid : Self.conflict
+        case .validate(let stamp): return areUnchanged(step.keys, since: stamp) ? .valid : Self.conflict
         }
+    }
+
+    /// Returns the present point, and records the writes from there on.
+    private func takeStamp() -> RecentWrites.Stamp {
+        let writes = shard.scope.writes ?? RecentWrites()
+        shard.scope.writes = writes
+        return writes.stamp(at: system.context.version)
+    }
+
+    private func areUnchanged(_ keys: [UInt64], since stamp: RecentWrites.Stamp) -> Bool {
+        stamp.version == system.context.version || shard.scope.writes?.lacks(keys, since: stamp) == true
     }
 
     /// Returns a call if it is a query by key. Any other method could change this replica alone.
@@ -35,10 +44,7 @@ extension ShardUpdate {
     }
 
     private func copy(_ keys: [UInt64], for call: EncodedCall) throws -> ReadStep.Answer {
-        let writes = shard.scope.writes ?? RecentWrites()
-        shard.scope.writes = writes
-        var copy = ReadStep.Copy(
-            keys: keys, stamp: writes.stamp(at: system.context.version), level: system.context.level)
+        var copy = ReadStep.Copy(keys: keys, stamp: takeStamp(), level: system.context.level)
         if let split = try split(call) {
             copy.reports = try reports(on: split.parts.only(keys.map(Slot.of)), header: split.header)
             return .copy(copy)

@@ -2,23 +2,28 @@
 enum MoveMemory {
     /// The bytes that a node has even at its memory limit, which leaves a fifth of a container free. A resize may be the way out.
     static let negligibleBytes = 16 << 20
-    /// The encoding at the source, the pieces at the target, the joined pieces, the decoded entry, and a snapshot of the pieces.
-    private static let copies = 5
+    /// The encoding at the source, the pieces at the target, the joined pieces, the decoded entry, and their snapshots and log records.
+    /// The most that was measured is 7.3.
+    private static let copies = 8
     /// The memory that a decoded element of a collection takes beside its bytes, roughly.
     private static let elementBytes = 64
 
-    /// Encodes an entry, and returns its bytes with the memory that its move needs.
+    /// Encodes an entry, decodes it again, and returns its size with the memory that its move needs.
     ///
     /// - Throws: `overloaded` if that is more than `spareBytes`. The encoding stops early then.
-    static func encode(within spareBytes: Int, _ write: (inout WireWriter) throws -> Void) throws -> (
-        bytes: [UInt8], memory: Int
-    ) {
+    static func measure(
+        within spareBytes: Int, write: (inout WireWriter) throws -> Void, read: (inout WireReader) throws -> Void
+    ) throws -> (size: Int, memory: Int) {
         let limit = max(spareBytes, negligibleBytes)
         var writer = WireWriter(limit: limit / copies)
-        do { try write(&writer) } catch WireError.tooLarge { throw refusal(spareBytes: spareBytes) }
+        do { try write(&writer) } catch WireError.tooLarge { throw refusal(needing: nil, spareBytes: spareBytes) }
         let memory = try copies * writer.count + elementBytes * writer.withBytes(countElements)
-        guard memory <= limit else { throw refusal(spareBytes: spareBytes) }
-        return (writer.bytes, memory)
+        guard memory <= limit else { throw refusal(needing: memory, spareBytes: spareBytes) }
+        try writer.withBytes { bytes in
+            var reader = WireReader(bytes)
+            try read(&reader)
+        }
+        return (writer.count, memory)
     }
 
     private static func countElements(in bytes: UnsafeRawBufferPointer) throws -> Int {
@@ -34,11 +39,13 @@ enum MoveMemory {
         return elements
     }
 
-    static func refusal(spareBytes: Int) -> LockstepError {
-        LockstepError(
+    /// - Parameter bytes: The memory that the move needs; nil if the entry was too large to be measured.
+    static func refusal(needing bytes: Int?, spareBytes: Int) -> LockstepError {
+        let need = bytes.map { "about \($0 >> 20) MiB" } ?? "at least \(copies) times the size of that value"
+        return LockstepError(
             .overloaded,
             """
-            Moving it takes at least \(copies) times its size in memory, and a member is only \(spareBytes >> 20) MiB below its memory \
+            The resize needs \(need) in memory, and a member is only \(spareBytes >> 20) MiB below its memory \
             limit. Split the value, remove other data, or raise `memoryLimitBytes`.
             """)
     }

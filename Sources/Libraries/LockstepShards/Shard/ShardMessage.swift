@@ -76,18 +76,30 @@ struct MoveOrder: Codable, Sendable {
 
 /// A shard's answer to the question whether the entries of some slots can move.
 struct MoveCheck: Codable, Sendable {
+    struct Request: Codable, Sendable {
+        let slots: Range<Int>
+        /// The memory that the move of one entry may take.
+        let spareBytes: Int
+    }
+
     /// An entry that cannot travel between shards.
-    struct Obstacle: Codable, Sendable {
+    struct Obstacle: Codable, Sendable, CustomStringConvertible {
         let map: String
         let key: String
         let reason: String
+
+        var description: String { "The key \"\(key)\" of \"\(map)\" cannot move. \(reason)" }
     }
 
     /// An entry that can travel only if all members have the memory for its move.
-    struct LargeEntry: Codable, Sendable {
+    struct LargeEntry: Codable, Sendable, Comparable {
         let map: String
         let key: String
         let memoryBytes: Int
+
+        static func < (one: Self, other: Self) -> Bool {
+            (one.memoryBytes, one.key, one.map) < (other.memoryBytes, other.key, other.map)
+        }
     }
 
     /// The slots that are left for the next question.
@@ -238,7 +250,7 @@ enum ShardMethod: String, CaseIterable {
     case outcomes = "lockstep.outcomes(_:)"
     /// Answers a ``SlotQuery``.
     case ask = "lockstep.ask(_:)"
-    /// Returns a ``MoveCheck`` for a range of slots.
+    /// Answers a ``MoveCheck/Request``.
     case checkMove = "lockstep.checkMove(_:)"
     /// Lets the timers of keys begin to fire that are due.
     case wake = "lockstep.wake(_:)"

@@ -10,14 +10,13 @@ extension ShardUpdate {
     private static let checkBytes = 1 << 20
 
     /// Checks whether the entries of the first of some slots can move.
-    func checkMove(of slots: Range<Int>) throws -> MoveCheck {
+    func checkMove(_ request: MoveCheck.Request) throws -> MoveCheck {
         try checkEarlyWork()
-        var unchecked = slots.clamped(to: Slot.all)
+        var unchecked = request.slots.clamped(to: Slot.all)
         var work = KeyedMapVisit(.check)
         work.entriesLeft = Self.checkEntries
         work.bytesLeft = Self.checkBytes
-        // The check of a transaction must be the same on all replicas.
-        if shard.mode != .transaction { work.spareMemoryBytes = system.spareMemoryBytes }
+        work.spareMemoryBytes = request.spareBytes
         while !unchecked.isEmpty, work.isComplete, work.entriesLeft > 0, work.bytesLeft > 0 {
             let chunk = firstChunk(of: unchecked)
             work.chosen = [Slot.digests(in: chunk)]

@@ -72,7 +72,7 @@ struct ShardUpdate {
         case .forget:
             for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
         case .outcomes: return try WireWriter.bytes(of: knownOutcomes(of: WireReader.value(in: argument)))
-        case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
+        case .checkMove: return try WireWriter.bytes(of: checkMove(WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as SlotQuery))
         case .readStep: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ReadStep))
         case .decide: throw method.refusal

@@ -18,6 +18,7 @@ struct Pipeline {
         /// The shard of the last command that has keys.
         var shard: Int?
         var hasSeveralShards = false
+        var hasReads = false
         /// The number of updates that would follow each other if the commands went to one shard at a time.
         var updates = 0
         /// True if a command has written since the shard has last changed.
@@ -38,6 +39,8 @@ struct Pipeline {
     /// The longest prefix that ends outside a transaction, and the longest such prefix within one shard.
     private var whole = Prefix()
     private var inOneShard = Prefix()
+    /// The longest such prefix that does not end with a read. The node answers the reads after it without any log.
+    private var beforeLastReads = Prefix()
     private var bytes = 0
     private var isInTransaction = false
     private var takesTransactions: Bool
@@ -45,8 +48,12 @@ struct Pipeline {
     private let takesPublications: Bool
     /// False after a command whose values might have to pass through the logs.
     private var mayChangeShard: Bool
+    /// False if the replies of reads have just been too long for a request of several shards.
+    private let takesReadsAlong: Bool
 
     var flags: Command.Flags { whole.flags }
+
+    var hasReads: Bool { whole.hasReads }
 
     /// The shard of all keys; nil if they are in several shards.
     var shard: Int? { whole.hasSeveralShards ? nil : whole.shard ?? 0 }
@@ -57,6 +64,7 @@ struct Pipeline {
         let dispatcher = session.server.dispatcher
         takesTransactions = session.watched.isEmpty
         mayChangeShard = dispatcher.hasFewWriters && session.separateCount == 0
+        takesReadsAlong = session.unmixedCount == 0
         takesPublications = session.subscriber.topics.isEmpty
         var next: [ByteString]? = first
         while let words = next {
@@ -68,9 +76,10 @@ struct Pipeline {
             else { break }
             next = connection.availableCommand()
         }
-        if whole.hasSeveralShards, !whole.paysForTransaction(among: dispatcher.activeShards.count) {
-            session.separateCount = whole.count
-            whole = inOneShard
+        if whole.hasSeveralShards {
+            let isShared = beforeLastReads.paysForTransaction(among: dispatcher.activeShards.count)
+            if !isShared { session.separateCount = beforeLastReads.count }
+            whole = isShared ? beforeLastReads : inOneShard
         }
         if whole.count < commands.count {
             connection.putBack(commands[max(1, whole.count)...])
@@ -88,6 +97,7 @@ struct Pipeline {
         added.count += 1
         added.flags.formUnion(command.flags)
         if !isInTransaction { whole = added }
+        if !command.isPlainRead { beforeLastReads = whole }
         if !whole.hasSeveralShards { inOneShard = whole }
         return true
     }
@@ -100,7 +110,10 @@ struct Pipeline {
         guard dispatcher.hasSeveralShards else { return true }
         let positions = command.positions(in: words)
         guard case .shard(let shard) = dispatcher.route(for: positions) else { return false }
-        if !command.usesOnlyItsEntries || positions.count != 1 { mayChangeShard = false }
+        if command.isPlainRead { added.hasReads = true }
+        let hasOneEntry = command.usesOnlyItsEntries && positions.count == 1
+        let isUnwantedRead = command.isPlainRead && !(takesReadsAlong && added.updates > 0)
+        if !hasOneEntry || isUnwantedRead { mayChangeShard = false }
         if let last = exchange(&added.shard, with: shard), last != shard {
             added.hasSeveralShards = true
             added.isInUpdate = false

@@ -23,7 +23,7 @@ extension Session {
             return true
         }
         reader.finish()
-        server.commandCount += count
+        noteAnswered(count)
         if count > 0 { lastCommand = Self.get }
     }
 
@@ -40,7 +40,7 @@ extension Session {
             reads.append((command, next))
         }
         let count = server.dispatcher.reader.answer(reads, in: database, to: &connection.reply)
-        server.commandCount += count
+        noteAnswered(count)
         if count < reads.count { connection.putBack(reads[max(1, count)...].map(\.words)) }
         return count > 0
     }
@@ -69,7 +69,11 @@ extension Session {
                 request, by: pipeline.shard.map { .shard($0) } ?? .keys(positions(of: request)), flags: pipeline.flags,
                 after: attempt)
             guard response.count > 0 else {
-                separateCount = pipeline.commands.count
+                if pipeline.hasReads {
+                    unmixedCount = pipeline.commands.count
+                } else {
+                    separateCount = pipeline.commands.count
+                }
                 connection.putBack(pipeline.commands.dropFirst())
                 return await run(pipeline.commands[0])
             }
@@ -81,10 +85,15 @@ extension Session {
         }
     }
 
+    private func noteAnswered(_ count: Int) {
+        server.commandCount += count
+        separateCount = max(0, separateCount - count)
+        unmixedCount = max(0, unmixedCount - count)
+    }
+
     private func finish(_ pipeline: Pipeline, with response: Response, _ receivers: [Topic: Int] = [:]) {
         if response.count < pipeline.commands.count { connection.putBack(pipeline.commands[response.count...]) }
-        server.commandCount += response.count
-        separateCount = max(0, separateCount - response.count)
+        noteAnswered(response.count)
         database = pipeline.database(after: response.count) ?? database
         noteWatched(response.watched ?? [])
         var start = 0

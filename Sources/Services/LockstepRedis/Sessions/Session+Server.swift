@@ -106,7 +106,7 @@ extension Session {
                     request, with: [KeyPosition(firstIn: slot)], within: left)[0]
             else { return [] }
             guard response.count > 0 else { continue }
-            shards.append(Self.split(response.replies).rest.split(separator: 10).map { Self.split($0).number })
+            shards.append(response.replies.split(separator: 10).dropFirst().map { ByteString(Array($0)).number })
             request.slot = response.nextSlot
         }
         return (0..<Key.databaseCount).compactMap { database in

@@ -135,7 +135,7 @@ extension Session {
         for hash in Set(hashes) {
             let reply = try await perform(Request([["script", "show", hash]]), by: .shard(0), asUpdate: true).replies
             if reply.first == UInt8(ascii: "$") {
-                sources.append(ByteString(Array(Self.split(reply).rest.dropLast(2))))
+                sources.append(ByteString(reply).afterFirstLine.withoutLineEnd)
             }
         }
         return sources
@@ -144,8 +144,8 @@ extension Session {
     // MARK: - Commands for all keys
 
     /// Runs a command in each shard, from the first slot to the last, and returns the replies. A slot that moves is covered once.
-    private func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [[UInt8]] {
-        var replies = [[UInt8]]()
+    private func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [ByteString] {
+        var replies = [ByteString]()
         var request = request([words])
         request.slot = 0
         while request.slot != nil {
@@ -153,7 +153,7 @@ extension Session {
             let writes = command.flags.contains(.write)
             do {
                 let response = try await perform(request, by: route, asUpdate: writes)
-                replies.append(response.replies)
+                replies.append(ByteString(response.replies))
                 request.slot = response.nextSlot
             } catch let error as LockstepError where writes && !replies.isEmpty {
                 throw CommandError(
@@ -163,25 +163,16 @@ extension Session {
         return replies
     }
 
-    /// Splits a reply into the number in its first line, and the bytes after that line.
-    static func split(_ reply: some Collection<UInt8>) -> (number: Int, rest: ArraySlice<UInt8>) {
-        let line = reply.prefix { $0 != 13 }
-        return (ByteString(Array(line.dropFirst())).integer ?? 0, ArraySlice(reply.dropFirst(line.count + 2)))
-    }
-
     /// Writes one reply for the replies of all shards: the sum of numbers, the elements of arrays, or any one string.
-    private func merge(_ replies: [[UInt8]]) {
-        if let only = replies.count == 1 ? replies[0] : replies.first(where: { $0.first == UInt8(ascii: "-") }) {
-            return reply.bytes += only
-        }
-        let parts = replies.map(Self.split)
-        let sum = parts.reduce(0) { $0 + $1.number }
+    private func merge(_ replies: [ByteString]) {
+        if let only = replies.count == 1 ? replies[0] : replies.first(where: \.isError) { return reply.append(only) }
+        let sum = replies.reduce(0) { $0 + $1.number }
         switch replies[0].first {
         case UInt8(ascii: ":"): reply.integer(sum)
         case UInt8(ascii: "*"):
             reply.array(sum)
-            reply.bytes += parts.flatMap(\.rest)
-        default: reply.bytes += zip(replies, parts).filter { !$1.rest.isEmpty }.randomElement()?.0 ?? replies[0]
+            for part in replies { reply.append(part.afterFirstLine) }
+        default: reply.append(replies.filter { !$0.afterFirstLine.isEmpty }.randomElement() ?? replies[0])
         }
     }
 

@@ -51,7 +51,9 @@ final class Session {
     var watched: [WatchedKey] = []
     var waiter: Waiters.Waiter?
     /// The number of the next commands that go to one shard at a time, because they are not fit for one transaction.
-    var separateCount = 0
+    @exclusivity(unchecked) var separateCount = 0
+    /// The number of the next commands among which each read ends a transaction.
+    @exclusivity(unchecked) var unmixedCount = 0
     /// True after `QUIT`.
     var isLeaving = false
     /// True after `CLIENT REPLY SKIP`.
@@ -145,6 +147,7 @@ final class Session {
         case .nothingYet:
             activity = .idle
             separateCount = 0
+            unmixedCount = 0
         case .end: end()
         }
         return nil

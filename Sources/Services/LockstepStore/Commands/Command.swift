@@ -84,7 +84,7 @@ package final class Command: Sendable {
     }
 
     /// True if the command uses no state but that of ``keys(in:)``.
-    var declaresAllKeys: Bool { flags.isDisjoint(with: [.allKeys, .undeclaredKeys]) }
+    var declaresAllKeys: Bool { !flags.contains(.allKeys) && !flags.contains(.undeclaredKeys) }
 
     /// True if the command needs only the entries of its keys, and leaves nothing but its reply and its changes of them.
     package var usesOnlyItsEntries: Bool { declaresAllKeys && !flags.contains(.noScript) }

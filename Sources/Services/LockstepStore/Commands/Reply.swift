@@ -50,6 +50,9 @@ package struct Reply: Sendable {
 
     package mutating func ok() { ("+OK\r\n" as StaticString).withUTF8Buffer { bytes.append(contentsOf: $0) } }
 
+    /// Appends bytes that are in the protocol already.
+    package mutating func append(_ encoded: ByteString) { encoded.withBytes { bytes += $0 } }
+
     package mutating func status(_ text: String) { line("+", text) }
 
     /// Writes the replies to `MULTI`, and to `count` commands after it.

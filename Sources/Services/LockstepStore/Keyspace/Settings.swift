@@ -3,6 +3,7 @@ import LockstepShards
 /// The settings of a namespace that decide what an update does. They are replicated state, because all replicas must agree on them.
 ///
 /// Shard 0 has the original. Each other shard has a copy, and refuses calls until it has one.
+@Wire
 struct Settings: Codable, Sendable {
     /// A trigger or a watch.
     struct Subscription: Codable, Sendable {

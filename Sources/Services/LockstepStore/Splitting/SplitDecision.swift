@@ -72,7 +72,7 @@ final class SplitDecision {
 
     private func nextReply(of slot: Int) -> ByteString { replies[slot]?.popFirst() ?? "" }
 
-    private func write(_ reply: ByteString) { reply.withBytes { interpreter.reply.bytes += $0 } }
+    private func write(_ reply: ByteString) { interpreter.reply.append(reply) }
 
     // MARK: - Steps
 
@@ -173,21 +173,4 @@ final class SplitDecision {
         interpreter.response.count = 0
         interpreter.response.stop = .blocked(arguments: words, timeout: timeout)
     }
-}
-
-// A reply in the Redis protocol.
-extension ByteString {
-    fileprivate var isError: Bool { first == UInt8(ascii: "-") }
-
-    /// False for a null, and for the missing reply of a command that blocks.
-    fileprivate var hasContent: Bool { !isEmpty && first != UInt8(ascii: "_") && number >= 0 }
-
-    private var firstLineEnd: Int { firstIndex(of: UInt8(ascii: "\r")) ?? count }
-
-    /// The number in the first line; 0 if that line has none.
-    fileprivate var number: Int { firstLineEnd > 1 ? part(1..<firstLineEnd).integer ?? 0 : 0 }
-
-    fileprivate var withoutLineEnd: ByteString { part(0..<Swift.max(count - 2, 0)) }
-
-    fileprivate var afterFirstLine: ByteString { part(Swift.min(firstLineEnd + 2, count)..<count) }
 }

@@ -2,7 +2,7 @@ import LockstepShards
 
 /// The value of a key, with its version and its deadline.
 @Wire
-struct Entry: Codable, Sendable {
+struct Entry: Codable, AlwaysDecodable, Sendable {
     /// The ``deadline`` of a key that does not expire.
     static let noDeadline = 0
 
