@@ -65,8 +65,12 @@ async def run_async(steps: Steps[T]) -> T:
         operation = next(steps)
         while True:
             result = Result()
-            await _Completions.of(loop).expect(operation, loop)
-            library().lockstep_wait(operation, 0, result)
+            completions = _Completions.of(loop)
+            # A short call has its answer already, and needs no queue. The other tasks get their turn all the same.
+            await asyncio.sleep(0)
+            if not library().lockstep_wait(operation, 0, result):
+                await completions.expect(operation, loop)
+                library().lockstep_wait(operation, 0, result)
             operation = steps.send(result)
     except StopIteration as end:
         return end.value  # type: ignore[no-any-return]

@@ -22,6 +22,9 @@ package final class Connection<Message: ControlMessage> {
         let lane: UInt64
     }
 
+    /// The largest buffer that is kept. An idle connection must take little memory.
+    private static var keptBytesMax: Int { 1024 }
+
     /// Nil once the connection is closed.
     package private(set) var socket: (any ControlSocket)?
     private(set) var handshake: Handshake
@@ -47,8 +50,8 @@ package final class Connection<Message: ControlMessage> {
     private(set) var sendError: Int32?
     /// The received parts of a long message, behind one header.
     private var parts: [UInt8] = []
-    /// The memory of the last message, which the next message uses again. An idle connection must take little memory.
-    private var buffer: [UInt8] = [] { didSet { if buffer.capacity > 1024 { buffer = [] } } }
+    /// The memory of the last message, which the next message uses again.
+    private var buffer: [UInt8] = [] { didSet { if buffer.capacity > Self.keptBytesMax { buffer = [] } } }
 
     /// Begins a connection: a caller sends its greeting.
     package init(_ socket: any ControlSocket, _ handshake: Handshake) {

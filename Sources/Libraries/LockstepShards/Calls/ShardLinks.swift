@@ -138,19 +138,6 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 
     // MARK: - For the router
 
-    /// Repeats a query of the runtime whose member has died, as a client would repeat the update that waits for the answer.
-    private func outlivingMembers<Value>(until deadline: Int64, _ query: () async throws -> Value) async throws -> Value
-    {
-        let start = now()
-        while true {
-            do {
-                return try await query()
-            } catch let error as LockstepError where error.code == .noAnswer && now() < deadline {
-                try await pause(since: start)
-            }
-        }
-    }
-
     func probe(_ shard: Int, by deadline: Int64) async throws {
         do {
             let _: [TicketOutcome] = try await outlivingMembers(until: deadline) {

@@ -143,8 +143,10 @@ package struct ShardControl: Sendable {
     private func firstObstacle(from layout: SlotLayout, toShards count: Int) async throws -> MoveCheck.Obstacle? {
         let moves = layout.moves(toShards: count)
         guard !moves.isEmpty else { return nil }
-        // The checks take memory themselves, so the members are asked first. A member that does not answer is leaving.
-        let spareBytes = try await map.all.spareMemoryBytes().compactMap { try? $0.value }.min() ?? .max
+        // The checks take memory themselves, so the members are asked first.
+        let spareBytes = try await outlivingMembers(until: timeout.deadline) {
+            try await map.all.spareMemoryBytes().map { try $0.value }.min() ?? .max
+        }
         var largestBySource: [Int: MoveCheck.LargeEntry] = [:]
         for move in moves {
             for var unchecked in move.slots {
@@ -183,7 +185,8 @@ package struct ShardControl: Sendable {
         let after = try await summary()
         let isSuperseded = after.count != count || after.movingSlots > 0
         guard !isSuperseded, !after.layout.moves(toShards: count).isEmpty else { return }
-        let obstacle = try await firstObstacle(from: after.layout, toShards: count)
+        // The error below matters more than a failure to find its cause.
+        let obstacle = try? await firstObstacle(from: after.layout, toShards: count)
         let cause = obstacle?.description ?? "An entry could not move at that time."
         throw LockstepError(
             .encodingFailed,
@@ -208,4 +211,16 @@ func pause(since start: Int64) async throws {
     let longest = Duration.milliseconds(50)
     let quarter = Duration.nanoseconds((now() - start) / 4)
     try await sleep(for: min(max(quarter, shortest), longest))
+}
+
+/// Repeats a query of the runtime whose member has died. Unlike a user's query, it cannot have been the cause.
+func outlivingMembers<Value>(until deadline: Int64, _ query: () async throws -> Value) async throws -> Value {
+    let start = now()
+    while true {
+        do {
+            return try await query()
+        } catch let error as LockstepError where error.code == .noAnswer && now() < deadline {
+            try await pause(since: start)
+        }
+    }
 }

@@ -16,7 +16,10 @@ extension ShardUpdate {
         case .run(let call, let copies, let stamp):
             let split = try split(checked(call))
             let fits = copies.allSatisfy { $0.level <= system.context.level && ($0.reports == nil) == (split == nil) }
-            guard fits, areUnchanged(step.keys, since: stamp) else { return Self.conflict }
+            guard fits, copies.isEmpty || areUnchanged(step.keys, since: stamp) else { return Self.conflict }
+            // No record says which updates have changed a `@PerShard` property.
+            let mayReadOtherState = shard.keyedMaps.hasPerShardState && shard.localKeysUser == nil
+            if mayReadOtherState, stamp.version != system.context.version { return Self.conflict }
             guard let split else { return run(call, with: copies) }
             var reports = try reports(on: split.parts.only(slots), header: split.header)
             for copy in copies { reports.merge(copy.reports ?? [:]) { own, _ in own } }

@@ -1,6 +1,6 @@
 /// The memory that a node needs while one entry moves to another shard. All replicas of both shards need it at once.
 enum MoveMemory {
-    /// The bytes that a node has even at its memory limit, which leaves a fifth of a container free. A resize may be the way out.
+    /// The bytes that a node has even at its memory limit, which leaves a fifth of a container free.
     static let negligibleBytes = 16 << 20
     /// The encoding at the source, the pieces at the target, the joined pieces, the decoded entry, and their snapshots and log records.
     /// The most that was measured is 7.3.

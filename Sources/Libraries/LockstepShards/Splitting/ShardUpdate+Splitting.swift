@@ -180,6 +180,7 @@ extension ShardUpdate {
             // The reason of a halt is replicated state, and the text of an error may differ between replicas.
             shard.log?.error("a part of a committed call has not run", because: "\(error)")
             halt("shard \(index) could not run its part of a call that other shards have run")
+            for slot in slots { shard.state.holds[slot]?.isLent = true }
         }
     }
 }

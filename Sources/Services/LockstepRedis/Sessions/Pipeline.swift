@@ -28,7 +28,8 @@ struct Pipeline {
         /// for each shard, and for every 16 commands.
         func paysForTransaction(among shards: Int) -> Bool {
             let rounds = 4
-            return updates >= rounds + shards + count / 16
+            let commandsPerUpdate = 16
+            return updates >= rounds + shards + count / commandsPerUpdate
         }
     }
 

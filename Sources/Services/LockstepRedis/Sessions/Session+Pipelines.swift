@@ -85,7 +85,7 @@ extension Session {
         }
     }
 
-    private func noteAnswered(_ count: Int) {
+    func noteAnswered(_ count: Int) {
         server.commandCount += count
         separateCount = max(0, separateCount - count)
         unmixedCount = max(0, unmixedCount - count)

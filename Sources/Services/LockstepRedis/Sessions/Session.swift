@@ -168,7 +168,7 @@ final class Session {
     func run(_ words: [ByteString]) async {
         let isSkipped = exchange(&skipsNextReply, with: false)
         if isSkipped { mute(true) }
-        server.commandCount += 1
+        noteAnswered(1)
         await answering { try await handle(words) }
         if isAuthenticated { loginAlarm.take()?.cancel() }
         if isSkipped { mute(hasRepliesOff) }

@@ -23,7 +23,7 @@ struct SplitRequest {
         /// The time in milliseconds from which ``start`` is too old for commands that use it. The request is then repeated, but only once.
         var startExpiry: Int {
             guard let start, request.conflicts == nil else { return .max }
-            return start.milliseconds + 1000
+            return start.milliseconds + SplitRequest.startAgeMax
         }
     }
 
@@ -82,6 +82,8 @@ struct SplitRequest {
     static let versionCheck: ByteString = "watched"
     /// The number of conflicts with expiring keys after which a request borrows its entries, so that it cannot starve.
     private static let conflictsMax = 3
+    /// The milliseconds by which a wait may shorten a lifetime. Most lifetimes are given in seconds.
+    private static let startAgeMax = 1000
 
     private(set) var rule = Rule()
     /// The commands of each slot. Each command has its database as its first word.
