@@ -119,7 +119,10 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
         @inlinable init(_ tree: Tree<Void, Element>) { base = Tree.Iterator(tree) }
 
         /// Returns the next element; nil at the end.
-        @inlinable public mutating func next() -> Element? { base.next().map(\.value) }
+        @inlinable public mutating func next() -> Element? {
+            // Code that is not specialized would make a key path anew for each element, which takes microseconds.
+            base.next().map { $0.value }
+        }
     }
 }
 

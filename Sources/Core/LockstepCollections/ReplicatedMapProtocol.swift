@@ -26,10 +26,10 @@ extension ReplicatedMapProtocol {
     @inlinable public var startIndex: ReplicatedIndex { ReplicatedIndex(rank: 0) }
 
     /// The keys, in the order of the map.
-    @inlinable public var keys: LazyMapCollection<Self, Key> { lazy.map(\.key) }
+    @inlinable public var keys: LazyMapCollection<Self, Key> { lazy.map { $0.key } }
 
     /// The values, in the order of the map.
-    @inlinable public var values: LazyMapCollection<Self, Value> { lazy.map(\.value) }
+    @inlinable public var values: LazyMapCollection<Self, Value> { lazy.map { $0.value } }
 
     /// Sets the value of a key, and returns its former value; nil if the key is new.
     @inlinable @discardableResult
