@@ -39,6 +39,8 @@ enum MoveMemory {
         return elements
     }
 
+    /// Returns the error for a move that does not fit into a member's memory.
+    ///
     /// - Parameter bytes: The memory that the move needs; nil if the entry was too large to be measured.
     static func refusal(needing bytes: Int?, spareBytes: Int) -> LockstepError {
         let need = bytes.map { "about \($0 >> 20) MiB" } ?? "at least \(copies) times the size of that value"
