@@ -74,7 +74,7 @@ package struct LogRecord: Sendable {
 
     /// Visits the entries, each with the position after it.
     package func forEach(_ body: (LogEntry, LogPosition) throws -> Void) rethrows {
-        _ = try split { entry, position in
+        _ = try endOfPrefix { entry, position in
             try body(entry, position)
             return true
         }
@@ -84,6 +84,16 @@ package struct LogRecord: Sendable {
     package func split(while belongsToHead: (LogEntry, LogPosition) throws -> Bool) rethrows -> (
         head: LogRecord, tail: LogRecord
     ) {
+        let (position, offset) = try endOfPrefix(while: belongsToHead)
+        return (
+            LogRecord(start: start, end: position, bytes: Array(bytes[..<offset])),
+            LogRecord(start: position, end: end, bytes: Array(bytes[offset...]))
+        )
+    }
+
+    private func endOfPrefix(while isIncluded: (LogEntry, LogPosition) throws -> Bool) rethrows -> (
+        position: LogPosition, offset: Int
+    ) {
         var position = start
         var offset = 0
         try bytes.withUnsafeBytes { bytes in
@@ -91,15 +101,12 @@ package struct LogRecord: Sendable {
                 var next = position
                 next.term = end.term
                 next.advance(over: entry, in: bytes, at: offset)
-                guard try belongsToHead(entry, next) else { return }
+                guard try isIncluded(entry, next) else { return }
                 position = next
                 offset += entry.size
             }
         }
-        return (
-            LogRecord(start: start, end: position, bytes: Array(bytes[..<offset])),
-            LogRecord(start: position, end: end, bytes: Array(bytes[offset...]))
-        )
+        return (position, offset)
     }
 
     /// Returns the entries between two indices.

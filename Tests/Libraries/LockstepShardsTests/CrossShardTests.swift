@@ -19,13 +19,20 @@ distributed actor Crates {
     distributed func read(_ keys: [String]) -> [[UInt8]] { keys.map { contents[$0] ?? [] } }
 }
 
-/// An actor whose split calls fail after their decision.
+/// An actor whose split calls count their parts in each shard.
 @Replicated
-distributed actor FailingSplitter: CallSplitter {
+distributed actor Splitter: CallSplitter {
     private var unused = KeyedMap<String, Int>()
+    @PerShard private var partCount = 0
+    @Local private var beforeCommit: @Sendable (SlotBytes, _ version: UInt64) throws -> Void
+
+    init(actorSystem: LockstepSystem, beforeCommit: @escaping @Sendable (SlotBytes, UInt64) throws -> Void) {
+        self.actorSystem = actorSystem
+        self.beforeCommit = beforeCommit
+    }
 
     @Keyed(by: "keys")
-    distributed func touch(_ keys: [String]) -> Int { 0 }
+    distributed func touch(_ keys: [String]) -> Int { partCount }
 
     func split(_ call: inout Delivery) throws -> SplitCall? {
         let keys: [String] = try call.argument()
@@ -38,7 +45,10 @@ distributed actor FailingSplitter: CallSplitter {
         try SplitCall.Decision(returning: 0)
     }
 
-    func commit(_ parts: SlotBytes, header: [UInt8]) throws { throw CancellationError() }
+    func commit(_ parts: SlotBytes, header: [UInt8]) throws {
+        try beforeCommit(parts, context.version)
+        partCount += parts.count
+    }
 }
 
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
@@ -112,53 +122,29 @@ struct CrossShardTests {
         }
     }
 
-    @Test("Entries that are larger than a message move in pieces, while the replicas are rebuilt from snapshots")
-    func pieces() async throws {
+    @Test("A query of several shards begins again if any update may have changed the state that all keys share")
+    func sharedState() async throws {
         try await withCluster(of: 1) { nodes in
-            var tuning = ShardTuning()
-            tuning.pieceBytes = 1000
-            tuning.partSlots = Slot.count
-            var options = GroupOptions()
-            options.restoresOneIn = 3
-            let crates = try await nodes[0].host(
-                "crates", shards: 1, placement: .everyone, options: options, tuning: tuning, performing: { _, _ in }
-            ) { Crates(actorSystem: $0) }
-            let bytes = (0..<20_000).map { UInt8($0 % 251) }
-            let keys = ["a", "{a}1", "{a}2", "b"]
-            try await crates.add(bytes, to: keys)
-            for count in [2, 1] {
-                try await crates.shards.resize(to: count)
-                #expect(try await crates.read(keys) == Array(repeating: bytes, count: keys.count))
+            let meters = try await nodes[0].host("meters", shards: 1) { SharedMeters(actorSystem: $0) }
+            try await meters.tick(2)
+            let method = try #require(SharedMeters.schema.methods.first { $0.name == "value(_:)" })
+            let call = try EncodedCall(method.number) { try $0.add(1) }
+            func ask(_ work: ReadStep.Work) async throws -> ReadStep.Answer {
+                try await meters.shards.shard(0).group.ask(.readStep, ReadStep(keys: [1.digest], work: work))
             }
-            try await crates.shards.verify()
-        }
-    }
-
-    @Test(
-        "A resize is refused while any member lacks the memory to move the largest entries of all shards",
-        arguments: [(0, 20), (1, 40)])
-    func resizeWithoutMemory(tightNode: Int, spareMiB: Int) async throws {
-        try await withCluster(of: 2, configure: { $0.memoryLimitBytes = .max }) { nodes in
-            async let other = nodes[1].host("crates", shards: 3) { Crates(actorSystem: $0) }
-            let crates = try await nodes[0].host("crates", shards: 3) { Crates(actorSystem: $0) }
-            _ = try await other
-            for key in ["a", "c"] { try await crates.add(Array(repeating: 7, count: 3 << 20), to: [key]) }
-            let watch = try #require(
-                MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
-            watch.note(usedBytes: (100 - spareMiB) << 20)
-            let error = await #expect(throws: LockstepError.self) { try await crates.shards.resize(to: 1) }
-            #expect(error?.message.contains("has changed nothing. The key") == true)
-            #expect(error?.message.contains("only \(spareMiB) MiB below") == true)
-            watch.note(usedBytes: 50 << 20)
-            try await crates.shards.resize(to: 1)
-            #expect(try await crates.shards.verify().map(\.entries) == [2, 0, 0])
+            guard case .stamp(let stamp) = try await ask(.stamp) else { throw CancellationError() }
+            try await meters.tick(2)
+            let hasRun = if case .outcome = try await ask(.run(call, [], stamp)) { true } else { false }
+            #expect(!hasRun)
         }
     }
 
     @Test("A part that fails after its decision stops the shards, so that no caller sees half of a call")
     func failingCommit() async throws {
         try await withCluster(of: 1) { nodes in
-            let splitter = try await nodes[0].host("splitter", shards: 2) { FailingSplitter(actorSystem: $0) }
+            let splitter = try await nodes[0].host("splitter", shards: 2) {
+                Splitter(actorSystem: $0) { _, _ in throw CancellationError() }
+            }
             await #expect(throws: LockstepError.self) { _ = try await splitter.touch(["a", "b"]) }
             let error = await #expect(throws: LockstepError.self) { _ = try await splitter.touch(["b"]) }
             #expect(error?.code == .shardsInconsistent)

@@ -113,10 +113,7 @@ struct FailedStepTests {
             try await first.shards.verify()
             try await cluster.advanceClock(by: .seconds(1))
             let crash = try await #require(throws: Overdrawn.self) { try await first.move(from: "b", to: "a") }
-            try await cluster.crash(["a"])
-            try FileManager.default.removeItem(atPath: directory)
-            try FileManager.default.moveItem(atPath: "\(directory)-crashed", toPath: directory)
-            try Poison.skip(version: UInt64(crash.missing), of: "bookings/1", on: LocalDisk(directory), isForced: true)
+            try await skipAfterCrash(version: UInt64(crash.missing), of: "bookings/1", in: cluster)
 
             for moves in 0..<2 {
                 try await cluster.restart()
@@ -126,5 +123,40 @@ struct FailedStepTests {
                 try await again.shards.verify()
             }
         }
+    }
+
+    @Test("Skipping an update does not skip the part of a call whose other parts have run")
+    func skippedPart() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let directory = try #require(try cluster["a"].configuration.dataDirectory)
+            let (versions, crash) = AsyncStream<UInt64>.makeStream()
+            func host(crashes: Bool) async throws -> Splitter.Sharded {
+                try await cluster["a"].host("splitter", shards: 2, options: GroupOptions(durability: .everyMember)) {
+                    Splitter(actorSystem: $0) { parts, version in
+                        guard crashes, try parts["a".slot] != nil else { return }
+                        try FileManager.default.copyItem(atPath: directory, toPath: "\(directory)-crashed")
+                        crash.yield(version)
+                    }
+                }
+            }
+            let first = try await host(crashes: true)
+            try await first.shards.verify()
+            try await cluster.advanceClock(by: .seconds(1))
+            _ = try await first.touch(["a", "b"])
+            let version = try #require(await versions.first { _ in true })
+            try await skipAfterCrash(version: version, of: "splitter/1", in: cluster)
+            try await cluster.restart()
+            let again = try await host(crashes: false)
+            #expect(try await [again.touch(["a"]), again.touch(["b"])] == [1, 1])
+        }
+    }
+
+    /// Ends the node, gives it the directory that the crash has left, and marks an update as skipped.
+    private func skipAfterCrash(version: UInt64, of group: String, in cluster: TestCluster) async throws {
+        let directory = try #require(try cluster["a"].configuration.dataDirectory)
+        try await cluster.crash(["a"])
+        try FileManager.default.removeItem(atPath: directory)
+        try FileManager.default.moveItem(atPath: "\(directory)-crashed", toPath: directory)
+        try Poison.skip(version: version, of: group, on: LocalDisk(directory), isForced: true)
     }
 }

@@ -96,6 +96,20 @@ struct LocalReadTests {
         }
     }
 
+    @Test("A local query of several shards waits for pending updates, because lagging replicas show no common moment")
+    func localOfSeveralShards() async throws {
+        try await withTestCluster(of: 2, durable: true) { cluster in
+            let crates = try await cluster.host("crates", shards: 2) { Crates(actorSystem: $0) }["a"]
+            for key in ["a", "b"] { try await crates.add([1], to: [key]) }
+            let local = crates.reading(.local).within(patience)
+            try await cluster["b"].withPausedDisk {
+                try await makePending(in: crates.shards) { try await crates.pipeline.add([2], to: ["b"]) }
+                #expect(try await answer { try await local.read(["b"]) } == [[1]])
+                try await expectWaiting { try await local.read(["a", "b"]) }
+            }
+        }
+    }
+
     @Test("A query waits for other keys if the actor's keys share state")
     func sharedState() async throws {
         try await withTestCluster(of: 2, durable: true) { cluster in

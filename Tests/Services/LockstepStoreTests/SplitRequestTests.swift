@@ -29,14 +29,14 @@ struct SplitRequestTests {
         return try SplitDecision(reports, header, interpreter).response(by: split.rule)
     }
 
-    @Test("Lifetimes begin at one time in all shards, and a request that has waited long for that is repeated once")
+    @Test("Lifetimes begin at one time in all shards, and a request that has waited long for that is repeated")
     func lifetimes() throws {
         var request = transaction("SET b 1 PX 20000", "SET a 1 PX 20000", "PEXPIRETIME a", "PEXPIRETIME b")
         let replies = Array("+OK\r\n+OK\r\n:21000\r\n:21000\r\n".utf8)
         #expect(try response(to: request).replies == replies)
         #expect(try response(to: request, lateTime: 9000).count == 0)
         request.conflicts = 1
-        #expect(try response(to: request, lateTime: 9000).replies == replies)
+        #expect(try response(to: request, lateTime: 9000).count == 0)
         #expect(try response(to: transaction("SET b 1", "SET a 1"), lateTime: 9000).count == 1)
     }
 

@@ -72,16 +72,24 @@ public enum StateCollectionShape {
 
 extension StateCollection {
     /// Writes all elements. The elements of a set or a map are sorted by their bytes, like those of the standard types.
+    @inlinable
     public func write(to writer: inout WireWriter) throws {
         guard !writer.unifiesNaN else { return try [UInt64(count), digest].write(to: &writer) }
+        var elements = makeIterator()
+        try write(to: &writer) { if let element = elements.next() { try Self.write(element, to: &$0) } }
+    }
+
+    /// Writes all elements with a closure that the compiler has specialized for the caller's types.
+    @usableFromInline
+    func write(to writer: inout WireWriter, by writeNext: (inout WireWriter) throws -> Void) throws {
         guard Self.shape.tag != .array else {
             return try writer.writeContainer(.array, count: count) { writer in
-                for element in self { try Self.write(element, to: &writer) }
+                for _ in 0..<count { try writer.writeCountedElement(writeNext) }
             }
         }
         // No encoded key is the beginning of another, so entries sort as their keys do.
         var sorter = try WireSorter(writer, count: count)
-        for element in self { try sorter.add(key: { try Self.write(element, to: &$0) }) }
+        for _ in 0..<count { try sorter.add(key: { try $0.writeCountedElement(writeNext) }) }
         try sorter.append(to: &writer, as: Self.shape.tag, type: Self.self)
     }
 

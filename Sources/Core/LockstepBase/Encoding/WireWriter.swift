@@ -76,6 +76,7 @@ public struct WireWriter: ~Copyable, Sendable {
     }
 
     /// Makes a writer that throws ``WireError/tooLarge(excess:)`` as soon as it is certain to exceed a number of bytes.
+    @usableFromInline
     package init(limit: Int) {
         self.init(room: WireRoom(), elementsLeft: Self.plainFlag + min(limit, Self.hashElementsMax))
     }
@@ -184,6 +185,16 @@ extension WireWriter {
     /// Counts bytes that follow in one piece; throws if they exceed the limit. In a hash, 64 of them count as one element.
     @inlinable
     mutating func spend(bytes: Int) throws { try spend(unifiesNaN ? bytes / 64 : bytes) }
+
+    /// Writes an element of a container, and counts all its bytes against the limit. Strings and numbers do not count themselves.
+    mutating func writeCountedElement(_ write: (inout WireWriter) throws -> Void) throws {
+        let start = count
+        let leftBefore = elementsLeft
+        try write(&self)
+        // The container has counted one byte for each element.
+        let counted = 1 + leftBefore - elementsLeft
+        try spend(max(0, count - start - counted))
+    }
 
     @usableFromInline
     static func overdraft(_ elementsLeft: Int) -> any Error {

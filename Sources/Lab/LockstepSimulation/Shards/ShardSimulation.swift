@@ -129,7 +129,10 @@ struct ShardSetup: Sendable {
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
-        if random.oneIn(4) { tuning.pieceBytes = 24 }
+        if random.oneIn(4) {
+            tuning.inlineBytes = 24
+            tuning.pieceBytes = 24
+        }
     }
 
     var placement: ReplicaPlacement { .replicas(replicas, atLeast: 1) }

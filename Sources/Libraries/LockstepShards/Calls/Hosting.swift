@@ -168,27 +168,30 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         }
         var common = options
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
-        let open: ShardGroups<Replica>.Open = { [common] shard in
-            var options = common
-            options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
-            options.namesForwardingMembers = true
-            options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
-            return try await hostShard(name.shard(shard), options) { system in
-                try Shard.make(shard, of: name, tuning, in: system, make)
-            }.group
-        }
-        common.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork", "beginListingClients", "enroll"]
-        common.execution = .inline
-        common.sends = true
+        var mapOptions = common
+        mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork", "beginListingClients", "enroll"]
+        mapOptions.execution = .inline
+        mapOptions.sends = true
         let map: ShardMap.Handle
         do {
-            map = try await host.host(name, placement: .everyone, options: common) {
+            map = try await host.host(name, placement: .everyone, options: mapOptions) {
                 ShardMap(of: Replica.self, actorSystem: $0)
             }
         } catch let error as LockstepError where error.code == .schemaMismatch {
             throw LockstepError(
                 .schemaMismatch, "\"\(name)\" is a group without shards. Host the sharded actor under another name.",
                 cause: error)
+        }
+        var tuning = tuning
+        tuning.worksInline = options.restoresOneIn > 0
+        let open: ShardGroups<Replica>.Open = { [common, tuning, memory = MemberMemory(map)] shard in
+            var options = common
+            options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
+            options.namesForwardingMembers = true
+            options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
+            return try await hostShard(name.shard(shard), options) { [weak memory] system in
+                try Shard.make(shard, of: name, tuning, in: system, memberMemory: memory, make)
+            }.group
         }
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
         try await groups.open(first: existing() ?? count)

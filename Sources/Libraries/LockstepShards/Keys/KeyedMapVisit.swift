@@ -31,7 +31,27 @@ public struct KeyedMapVisit {
         case check
         /// Lets only keyed methods change the maps from now on.
         case protect
+        /// Keeps each map as it is, for work on another thread.
+        case capture
+        /// Empties each map, so that ``KeyedMapVisit/decoded`` has only the additions.
+        case decode
+        /// Adds the entries of ``KeyedMapVisit/decoded``, and counts those whose keys are new.
+        case insert
     }
+
+    /// The treatment of an entry with a long encoding.
+    @usableFromInline
+    enum SizeLimit {
+        /// The entry fails if no message could carry it.
+        case message
+        /// The work stops before the entry, and gives up its encoding early.
+        case stopAbove(Int)
+        case unlimited
+    }
+
+    /// A function that does some work on a copy of one map.
+    @usableFromInline typealias CapturedMap = @Sendable (inout KeyedMapVisit) -> Void
+    @usableFromInline typealias DecodedMap = (name: String, entries: any Sendable)
 
     @usableFromInline var work: Work
     /// The digests of the chosen entries, in ascending order.
@@ -40,14 +60,13 @@ public struct KeyedMapVisit {
     @usableFromInline var entriesLeft = Int.max
     /// The size of the further entries after which the work stops.
     @usableFromInline var bytesLeft = Int.max
-    /// False if the entries may travel in several messages.
-    @usableFromInline var limitsEntryBytes = true
+    @usableFromInline var sizeLimit = SizeLimit.message
     /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
     @usableFromInline var entriesByMap: [String: Int]?
     /// True if the work chooses the entries of some keys, instead of whole slots.
     private(set) var isOfLoan = false
     /// The memory that ``Work/check`` allows for the move of one entry.
-    var spareMemoryBytes = Int.max
+    @usableFromInline var spareMemoryBytes = Int.max
     /// The entries that are added after the work.
     var additions: [MapEntries] = []
     /// The log that ``Work/protect`` gives to each map.
@@ -65,12 +84,18 @@ public struct KeyedMapVisit {
     var copiedCounts: [Int] = []
     /// False if a limit has stopped the work.
     @usableFromInline var isComplete = true
+    /// The digest of the entry of a keyed map at which a limit has stopped the work.
+    @usableFromInline var stopDigest: UInt64?
+    /// The maps, after ``Work/capture``.
+    @usableFromInline var captured: [CapturedMap] = []
+    /// The map that ``Work/decode`` has filled.
+    @usableFromInline var decoded: DecodedMap?
     /// The error of an entry that could not be encoded, and so was neither copied nor removed.
     @usableFromInline var failure: (any Error)?
     /// The entry at which ``Work/check`` has stopped.
     var obstacle: MoveCheck.Obstacle?
     /// The checked entry whose move needs the most memory, unless that is negligible.
-    var largest: MoveCheck.LargeEntry?
+    var largest: MoveCheck.MemoryNeed?
     /// The additions that could not be decoded.
     var unreadable: [MapEntries] = []
     /// The additions with a key that the map had already. The map keeps its own entry of that key.
@@ -104,32 +129,59 @@ public struct KeyedMapVisit {
         case .save: hidden.append(map.entries)
         case .check: if isComplete { check(map.entries, named: name) }
         case .protect: map.shardLog = shardLog
+        case .capture: capture(map, named: name)
+        case .decode: map.entries = ReplicatedMap()
+        case .insert: if decoded?.name == name { insertDecoded(into: &map.entries) }
         }
         add(named: name) { try map.add(from: &$0) }
+        if work == .decode, !map.entries.isEmpty { decoded = (name, map.entries) }
+    }
+
+    @inlinable
+    mutating func capture<Key, Value>(_ map: KeyedMap<Key, Value>, named name: String) {
+        captured.append { work in
+            var copy = map
+            work.visit(&copy, named: name)
+        }
+    }
+
+    @inlinable
+    mutating func insertDecoded<Key, Value>(into map: inout ReplicatedMap<Key, Value>) {
+        guard let entries = decoded?.entries as? ReplicatedMap<Key, Value> else { return }
+        for (digest, key, value) in (0..<entries.count).map(entries.entry) {
+            if map.insert(value, for: key, digest: digest) { count += 1 }
+        }
     }
 
     @inlinable
     mutating func extract<Key: ShardKey, Value>(from map: inout ReplicatedMap<Key, Value>, named name: String) {
         if let entriesByMap { entriesLeft = entriesByMap[name, default: 0] }
         let entriesBefore = entriesLeft
-        var writer = WireWriter()
+        let stopBytes = if case .stopAbove(let bytes) = sizeLimit { bytes } else { Int.max }
+        var writer = WireWriter(limit: stopBytes)
         for digests in chosen {
             let ranks = map.ranks(ofDigests: digests)
             var rank = ranks.lowerBound
             for _ in ranks {
+                let (digest, key, value) = map.entry(at: rank)
                 guard entriesLeft > 0, writer.count < bytesLeft else {
-                    isComplete = false
+                    stop(at: digest)
                     break
                 }
-                let (digest, key, value) = map.entry(at: rank)
                 let start = writer.count
                 do {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
-                    if limitsEntryBytes { try Self.check(entryBytes: writer.count - start) }
+                    try check(entryBytes: writer.count - start)
                     entriesLeft -= 1
                     if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
                 } catch {
                     writer.truncate(to: start)
+                    // The encoding has failed at the limit. Or the entry cannot be encoded, which the work without a limit will tell.
+                    guard stopBytes == .max else {
+                        stop(at: digest)
+                        bytesLeft = 0
+                        break
+                    }
                     failure = error
                     rank += 1
                 }
@@ -138,16 +190,25 @@ public struct KeyedMapVisit {
         if writer.count > 0 { note(writer.bytes, count: entriesBefore - entriesLeft, named: name) }
     }
 
+    @usableFromInline
+    mutating func stop(at digest: UInt64) {
+        isComplete = false
+        if stopDigest == nil { stopDigest = digest }
+    }
+
     @inlinable
     mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
         let triesValues = !(Value.self is any AlwaysDecodable.Type)
+        guard triesValues || spareMemoryBytes < .max else { return }
         for rank in chosen.map(map.ranks(ofDigests:)).joined() where isComplete {
             let (_, key, value) = map.entry(at: rank)
             checkEntry(of: "\(key)", in: name) { writer in
                 try KeyedMap<Key, Value>.write((key, value), to: &writer)
             } read: { reader in
                 _ = try reader.read(Key.self)
-                if triesValues { _ = try reader.read(Value.self) }
+                guard triesValues else { return }
+                _ = try reader.read(Value.self)
+                try reader.finish()
             }
         }
     }
@@ -159,11 +220,9 @@ public struct KeyedMapVisit {
     ) {
         func quotedKey() -> String { String(key().prefix(ShardLog.quotedKeyLength)) }
         do {
-            let (size, memory) = try MoveMemory.measure(within: spareMemoryBytes, write: write, read: read)
+            let memory = try MoveMemory.measure(within: spareMemoryBytes, write: write, read: read)
             let mostSoFar = largest?.memoryBytes ?? MoveMemory.negligibleBytes
-            if memory > mostSoFar { largest = MoveCheck.LargeEntry(map: map, key: quotedKey(), memoryBytes: memory) }
-            entriesLeft -= 1
-            bytesLeft -= size
+            if memory > mostSoFar { largest = MoveCheck.MemoryNeed(map: map, key: quotedKey(), memoryBytes: memory) }
         } catch {
             let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
             obstacle = MoveCheck.Obstacle(map: map, key: quotedKey(), reason: reason)
@@ -198,10 +257,11 @@ public struct KeyedMapVisit {
         )
     }
 
-    /// Throws for an entry that no message between shards could carry.
+    /// Throws for an entry beyond the ``sizeLimit``.
     @usableFromInline
-    static func check(entryBytes bytes: Int) throws {
-        guard bytes > bytesMax else { return }
+    func check(entryBytes bytes: Int) throws {
+        if case .stopAbove(let limit) = sizeLimit, bytes > limit { throw WireError.tooLarge(excess: bytes - limit) }
+        guard case .message = sizeLimit, bytes > Self.bytesMax else { return }
         throw LockstepError(
             .messageTooLarge, "An entry takes \(bytes) bytes, and only 512 MiB can travel between shards. Split it.")
     }

@@ -14,6 +14,8 @@ public struct ShardStatus: Sendable, Codable, Hashable {
 package struct ShardControl: Sendable {
     /// The most shards that an error names, so that its message stays readable.
     private static let namedShardsMax = 16
+    /// The time for which a resize waits for the check of one slot. Encoding and decoding a gigabyte can take minutes.
+    private static let slotCheckTimeout = Duration.seconds(600)
 
     let map: ShardMap.Handle
     private let links: any ShardLinks
@@ -144,15 +146,14 @@ package struct ShardControl: Sendable {
         let moves = layout.moves(toShards: count)
         guard !moves.isEmpty else { return nil }
         // The checks take memory themselves, so the members are asked first.
-        let spareBytes = try await outlivingMembers(until: timeout.deadline) {
-            try await map.all.spareMemoryBytes().map { try $0.value }.min() ?? .max
-        }
-        var largestBySource: [Int: MoveCheck.LargeEntry] = [:]
+        let spareBytes = try await MemberMemory(map).leastSpareBytes(within: timeout)
+        let attempt = randomNumber()
+        var largestBySource: [Int: MoveCheck.MemoryNeed] = [:]
         for move in moves {
             for var unchecked in move.slots {
                 while !unchecked.isEmpty {
-                    let request = MoveCheck.Request(slots: unchecked, spareBytes: spareBytes)
-                    let check = try await links.checkMove(request, at: move.from, within: timeout)
+                    let request = MoveCheck.Request(attempt: attempt, slots: unchecked, spareBytes: spareBytes)
+                    let check = try await check(request, at: move.from)
                     if let obstacle = check.obstacle { return obstacle }
                     if let entry = check.largest { largestBySource.merge([move.from: entry], uniquingKeysWith: max) }
                     unchecked = check.unchecked
@@ -164,6 +165,20 @@ package struct ShardControl: Sendable {
         guard needed > spareBytes, let largest = largestBySource.values.max() else { return nil }
         let refusal = MoveMemory.refusal(needing: needed, spareBytes: spareBytes)
         return MoveCheck.Obstacle(map: largest.map, key: largest.key, reason: refusal.message)
+    }
+
+    /// Asks a shard until it has checked at least one slot.
+    private func check(_ request: MoveCheck.Request, at shard: Int) async throws -> MoveCheck {
+        let start = now()
+        while now() - start < Self.slotCheckTimeout.nanoseconds {
+            let check = try await links.checkMove(request, at: shard, within: timeout)
+            guard check.unchecked == request.slots else { return check }
+            try await pause(since: start)
+        }
+        throw LockstepError(
+            .timedOut,
+            "\"\(map.group.id.shard(shard))\" has not checked slot \(request.slots.lowerBound) within \(Self.slotCheckTimeout). Split its values."
+        )
     }
 
     /// Orders the moves of a resize, and waits for their end.
@@ -203,15 +218,18 @@ package struct ShardControl: Sendable {
     }
 }
 
-/// Waits between two polls for a quarter of the time since the first poll, so that an answer is at most that much late.
+/// Returns the time between two polls: a quarter of the time since the first poll, so that an answer is at most that much late.
 ///
 /// The lower bound keeps the first polls from spinning. The upper bound keeps a long wait from ending late.
-func pause(since start: Int64) async throws {
+func pollPause(since start: Int64) -> Duration {
     let shortest = Duration.microseconds(20)
     let longest = Duration.milliseconds(50)
     let quarter = Duration.nanoseconds((now() - start) / 4)
-    try await sleep(for: min(max(quarter, shortest), longest))
+    return min(max(quarter, shortest), longest)
 }
+
+/// Waits between two polls.
+func pause(since start: Int64) async throws { try await sleep(for: pollPause(since: start)) }
 
 /// Repeats a query of the runtime whose member has died. Unlike a user's query, it cannot have been the cause.
 func outlivingMembers<Value>(until deadline: Int64, _ query: () async throws -> Value) async throws -> Value {

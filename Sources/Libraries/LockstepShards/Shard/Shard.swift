@@ -32,7 +32,7 @@ public final class Shard {
         var lastTicket: Int64 = 0
         /// The split calls whose slots have not all answered, by ticket; nil if there is none.
         var prepareRounds: [Int64: PrepareRound]?
-        /// The pieces of a ``LargePart`` that have arrived, by their source; nil if there is none.
+        /// The pieces of a ``LargeEntry`` that have arrived, by their source; nil if there is none.
         var pieces: Unhashed<[Int: [[UInt8]]]>?
         /// The number of the last survey.
         var survey = 0
@@ -97,8 +97,9 @@ public final class Shard {
     @exclusivity(unchecked) var borrowed: [Loan] = []
     @usableFromInline let scope = KeyScope()
     var work = KeyWork()
-    /// The part of a move whose pieces this shard is sending.
-    var largePart: LargePart?
+    var moveWork = MoveWork()
+    /// Nil in an instance that only checks a log. It is weak, because the groups of a node keep their replicas.
+    private(set) weak var memberMemory: MemberMemory?
     @exclusivity(unchecked) var staged = StagedWork()
     /// The actors of a ``KeyedActor``; nil for an actor with keyed maps.
     var actors: (any RunningActors)? { didSet { scope.rollsBack = true } }
@@ -109,6 +110,7 @@ public final class Shard {
     /// Makes an instance of an actor that is one shard of several.
     static func make<Actor: ReplicatedActor>(
         _ index: Int, of family: GroupID, _ tuning: ShardTuning, in system: LockstepSystem,
+        memberMemory: MemberMemory? = nil,
         _ make: (LockstepSystem) throws -> Actor
     ) throws -> Actor where Actor.Sharded: ShardedHandle<Actor> {
         system.nameInstance(family)
@@ -118,6 +120,7 @@ public final class Shard {
             let shard = Actor.Sharded.shardOf(actor)
             shard.place = (family, index)
             shard.tuning = tuning
+            shard.memberMemory = memberMemory
             shard.keyedMaps = Actor.Sharded.keyedMaps
             shard.schema = { Actor.schema }
             shard.localKeysUser = Actor.self as? any LocalKeysUser.Type
@@ -348,7 +351,7 @@ public final class Shard {
         state = saved.state
         outcomes = saved.outcomes
         work = saved.work
-        largePart = nil
+        moveWork = MoveWork()
         scope.writes = nil
         update(of: actor)?.protectMaps()
     }

@@ -48,7 +48,7 @@ struct SlotHold: Codable, Sendable {
     /// True while a transaction has borrowed entries of the slot, or has locked the slot for its ``part``.
     var isLent = false
     var part: Unhashed<PreparedPart>?
-    /// True from the first part of the slot's move until the last part.
+    /// True from the first part of the slot's move until the last part. Also true in the source during a ``SlotCheck``.
     var isArriving = false
     /// The loan that has come back while the slot was arriving.
     var returned: Loan?
@@ -71,12 +71,16 @@ struct MoveOrder: Codable, Sendable {
     /// The slots that the source gives up next, by the last ``PartReceipt``.
     var nextSlots: Range<Int>?
     /// The piece that the source sends next, by the same receipt.
-    var nextPiece: LargePart.Offset?
+    var nextPiece: LargeEntry.Offset?
+    /// The check of ``nextSlots``, by the same receipt.
+    var check: SlotCheck?
 }
 
 /// A shard's answer to the question whether the entries of some slots can move.
 struct MoveCheck: Codable, Sendable {
-    struct Request: Codable, Sendable {
+    struct Request: Codable, Sendable, Equatable {
+        /// A random number of the resize, so that it never gets the result of an earlier check.
+        let attempt: UInt64
         let slots: Range<Int>
         /// The memory that the move of one entry may take.
         let spareBytes: Int
@@ -91,8 +95,8 @@ struct MoveCheck: Codable, Sendable {
         var description: String { "The key \"\(key)\" of \"\(map)\" cannot move. \(reason)" }
     }
 
-    /// An entry that can travel only if all members have the memory for its move.
-    struct LargeEntry: Codable, Sendable, Comparable {
+    /// The memory that all members must have for the move of an entry.
+    struct MemoryNeed: Codable, Sendable, Comparable {
         let map: String
         let key: String
         let memoryBytes: Int
@@ -103,9 +107,9 @@ struct MoveCheck: Codable, Sendable {
     }
 
     /// The slots that are left for the next question.
-    let unchecked: Range<Int>
-    let obstacle: Obstacle?
-    let largest: LargeEntry?
+    var unchecked: Range<Int>
+    var obstacle: Obstacle?
+    var largest: MemoryNeed?
 }
 
 /// A piece of a move. An empty part only asks whether the target answers.
@@ -116,7 +120,7 @@ struct MovePart: Codable, Sendable {
     var holds: [Int: SlotHold]?
     var entries: [MapEntries] = []
     var isLast = false
-    /// The offset of the bytes in the last element of ``entries``; nil unless they are a piece of a ``LargePart``.
+    /// The offset of the bytes in the last element of ``entries``; nil unless they are a piece of a ``LargeEntry``.
     var pieceStart: Int?
     /// The receipt that the target sends back. Nil in the moves of version 0.1.0.
     var receipt: PartReceipt?
@@ -131,11 +135,17 @@ struct MovePart: Codable, Sendable {
 @Wire
 struct PartReceipt: Codable, Sendable {
     /// The number of entries in the part, by the name of their map. They are the first entries of the part's slots.
-    let entryCounts: [String: Int]
+    var entryCounts: [String: Int]
     let isLast: Bool
-    let nextSlots: Range<Int>?
+    var nextSlots: Range<Int>?
     /// Nil unless the part is a piece, and not the last piece.
-    var nextPiece: LargePart.Offset?
+    var nextPiece: LargeEntry.Offset?
+    /// The time at which ``nextSlots`` were found to be small.
+    var weighedAt: Timestamp?
+    /// Nil unless ``nextSlots`` are checked in the background.
+    var check: SlotCheck?
+    /// The microseconds until the next part, in place of the usual pause.
+    var pause: Int?
 }
 
 /// A message to a shard, from another shard or from the map. The outbox delivers the messages of one sender once, and in order.
@@ -288,7 +298,7 @@ enum ShardMethod: String, CaseIterable {
     }
 
     /// True if the method may be the call of a ``SlotQuery`` or an ``OrderedQuery``.
-    var mayBeNested: Bool { isQuery && self != .ask && self != .readStep }
+    var mayBeNested: Bool { isQuery && ![.ask, .readStep, .checkMove].contains(self) }
 
     /// The error for a caller that may not use the method.
     var refusal: LockstepError {

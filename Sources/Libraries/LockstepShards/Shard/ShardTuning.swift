@@ -4,8 +4,12 @@ package struct ShardTuning: Sendable {
     package var partEntries = 64
     /// The most slots that a shard gives up at once. The calls for these slots wait until their last part has arrived.
     package var partSlots = 256
-    /// The most bytes of one map in a message of a move. A larger entry travels in pieces.
-    package var pieceBytes = 4 << 20
+    /// The most bytes that an update encodes for a move, roughly. A larger slot or entry is left to another thread.
+    package var inlineBytes = 256 << 10
+    /// The size of the pieces in which such an entry travels.
+    package var pieceBytes = 1 << 20
+    /// True if no work is left to another thread, because the replicas are rebuilt too often to see its end.
+    var worksInline = false
     /// Makes one in this many parts meet an entry that cannot move.
     package var obstaclesOneIn: UInt64?
     package var injectedBug: ShardBug?

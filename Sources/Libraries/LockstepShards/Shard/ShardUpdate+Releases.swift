@@ -5,13 +5,14 @@ extension ShardUpdate {
 
     // MARK: - The forms of entries
 
-    /// Returns entries in the form that every release in the group can read.
-    func outgoing(_ entries: [MapEntries]) throws -> [MapEntries] {
-        guard injectedBug != .newFormEarly else { return entries }
-        let level = system.context.level
-        return try entries.map {
-            try shard.keyedMaps.downgrade($0, to: level) {
-                shard.log?.error("an entry cannot travel until the upgrade is complete", because: $0.message)
+    /// A function that returns entries in the form that every release in the group can read now.
+    var outgoing: @Sendable ([MapEntries]) throws -> [MapEntries] {
+        guard injectedBug != .newFormEarly else { return { $0 } }
+        return { [forms = shard.keyedMaps, log = shard.log, level = system.context.level] entries in
+            try entries.map {
+                try forms.downgrade($0, to: level) {
+                    log?.error("an entry cannot travel until the upgrade is complete", because: $0.message)
+                }
             }
         }
     }

@@ -24,7 +24,7 @@ struct ShardUpdate {
         upgradeAdditions(of: &work)
         if work.isOfLoan, work.work != .copy {
             for keys in work.chosen { shard.scope.noteWrite(of: keys.lowerBound) }
-        } else if !work.additions.isEmpty || work.work == .remove || work.work == .take {
+        } else if !work.additions.isEmpty || work.work == .remove || work.work == .take || work.work == .insert {
             shard.scope.writes = nil
         }
         visitMaps(&work)
@@ -166,7 +166,7 @@ struct ShardUpdate {
             lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting,
             keysOwnWorkSince: former.keysOwnWorkSince)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
-        shard.largePart = nil
+        shard.moveWork = MoveWork()
         shard.work.timers.renewAlarms()
         try releaseAllCalls()
         for transaction in former.earlyCalls { try carry(transaction) }
@@ -274,6 +274,9 @@ struct ShardUpdate {
 
     private func sendReport(on survey: Int) throws {
         let state = shard.state
+        // Slots that are held for their check are still whole.
+        let checked = RangeSet(state.orders.prefix(1).compactMap { $0.check == nil ? nil : $0.nextSlots })
+            .intersection(state.pointers.slots(of: index))
         let counted = countEntries()
         let damage: ShardReport.Damage? =
             if let entries = state.unreadable.first {
@@ -285,7 +288,8 @@ struct ShardUpdate {
             }
         map.note(
             ShardReport(
-                shard: index, survey: survey, slots: Array(wholeSlots.ranges), orders: state.orders.map(\.number),
+                shard: index, survey: survey, slots: Array(wholeSlots.union(checked).ranges),
+                orders: state.orders.map(\.number),
                 entries: counted.total, heldSlots: state.holds.count, damage: damage))
     }
 }

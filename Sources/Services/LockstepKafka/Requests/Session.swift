@@ -8,6 +8,10 @@ import NIOCore
 /// A failure of the cluster closes the connection. Every client then asks another broker, and an idempotent producer can repeat its
 /// batches there, whether they were stored or not.
 final class Session {
+    /// The number of requests after which the other clients get their turn. Some requests are answered without any suspension.
+    private static let requestsPerTurn = 64
+    /// The pause between two turns. Without one, SwiftNIO would run the next turn before it reads any socket.
+    private static let turnPause = Duration.microseconds(50)
     private enum Login {
         case awaitsMechanism
         /// After version 0 of the handshake, the credentials come without the header of a request.
@@ -54,7 +58,11 @@ final class Session {
             var frames = await connection.receive(bytesMax: bytesMax)[...]
             guard !frames.isEmpty else { return }
             do {
-                while !frames.isEmpty { try await answerFirst(of: &frames) }
+                for answered in 1... {
+                    try await answerFirst(of: &frames)
+                    if frames.isEmpty { break }
+                    if answered.isMultiple(of: Self.requestsPerTurn) { try await Task.sleep(for: Self.turnPause) }
+                }
             } catch {
                 // The closed connection is the error that the client gets.
                 return

@@ -20,11 +20,8 @@ struct SplitRequest {
         /// True if the commands could also run one by one.
         var isPipeline: Bool { isNested && request.watched == nil }
 
-        /// The time in milliseconds from which ``start`` is too old for commands that use it. The request is then repeated, but only once.
-        var startExpiry: Int {
-            guard let start, request.conflicts == nil else { return .max }
-            return start.milliseconds + SplitRequest.startAgeMax
-        }
+        /// The time in milliseconds from which ``start`` is too old for commands that use it. The request is then repeated.
+        var startExpiry: Int { start.map { $0.milliseconds + SplitRequest.startAgeMax } ?? .max }
     }
 
     /// The making of one reply.

@@ -8,22 +8,23 @@ enum MoveMemory {
     /// The memory that a decoded element of a collection takes beside its bytes, roughly.
     private static let elementBytes = 64
 
-    /// Encodes an entry, decodes it again, and returns its size with the memory that its move needs.
+    /// Encodes an entry, decodes it again, and returns the memory that its move needs.
     ///
     /// - Throws: `overloaded` if that is more than `spareBytes`. The encoding stops early then.
     static func measure(
         within spareBytes: Int, write: (inout WireWriter) throws -> Void, read: (inout WireReader) throws -> Void
-    ) throws -> (size: Int, memory: Int) {
+    ) throws -> Int {
         let limit = max(spareBytes, negligibleBytes)
         var writer = WireWriter(limit: limit / copies)
         do { try write(&writer) } catch WireError.tooLarge { throw refusal(needing: nil, spareBytes: spareBytes) }
-        let memory = try copies * writer.count + elementBytes * writer.withBytes(countElements)
+        let elements = limit < .max ? try writer.withBytes(countElements) : 0
+        let memory = copies * writer.count + elementBytes * elements
         guard memory <= limit else { throw refusal(needing: memory, spareBytes: spareBytes) }
         try writer.withBytes { bytes in
             var reader = WireReader(bytes)
             try read(&reader)
         }
-        return (writer.count, memory)
+        return memory
     }
 
     private static func countElements(in bytes: UnsafeRawBufferPointer) throws -> Int {

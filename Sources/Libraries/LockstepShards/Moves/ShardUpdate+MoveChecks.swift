@@ -1,0 +1,137 @@
+/// The state of the check of slots that may be large. The check runs in the background while the slots are held.
+@Wire
+enum SlotCheck: Codable, Sendable {
+    case pending, passed, failed
+}
+
+// A move is never undone, so a shard gives up only slots whose entries can travel. It checks them before the resize, which can then
+// be refused, and again in their turn, because they may have changed.
+extension ShardUpdate {
+    /// The number of entries after which a check leaves the further slots to the next query, so that other calls get their turn.
+    private static let checkEntries = 512
+
+    // MARK: - Choosing slots
+
+    /// Slots that move together: several slots that an update can check quickly, or one large slot.
+    struct Chunk {
+        var slots: Range<Int>
+        /// The number and the size of the entries; nil for a large slot.
+        var contents: (entries: Int, bytes: Int)?
+    }
+
+    /// Returns the first slots of a range that have few enough entries for one part, and at least one slot.
+    func firstSlots(of slots: Range<Int>) -> Range<Int> {
+        var first = slots.prefix(shard.tuning.partSlots)
+        while first.count > 1, visit(KeyedMapVisit(.count, slots: [first])).count > shard.tuning.partEntries {
+            first = first.prefix(first.count / 2)
+        }
+        return first
+    }
+
+    /// Returns the first chunk of a range. Two releases may choose differently, because their entries differ in size.
+    func firstChunk(of slots: Range<Int>) -> Chunk {
+        var first = firstSlots(of: slots)
+        while true {
+            var work = KeyedMapVisit(.copy, slots: [first])
+            work.bytesLeft = shard.tuning.inlineBytes
+            work.sizeLimit = .stopAbove(shard.tuning.inlineBytes)
+            visitMaps(&work)
+            guard let stop = work.stopDigest else {
+                let bytes = shard.tuning.inlineBytes - work.bytesLeft
+                return Chunk(slots: first, contents: (work.copiedCounts.reduce(0, +), bytes))
+            }
+            guard first.count > 1 else { return Chunk(slots: first) }
+            first = first.prefix(max(1, Slot.of(digest: stop) - first.lowerBound))
+        }
+    }
+
+    // MARK: - Before a resize
+
+    /// Checks whether the entries of the first of some slots can move. It gets no further while a large slot is being checked.
+    func checkMove(_ request: MoveCheck.Request) throws -> MoveCheck {
+        try checkEarlyWork()
+        var answer = MoveCheck(unchecked: request.slots.clamped(to: Slot.all))
+        if shard.moveWork.earlyCheck.hasBegun { return checkFirstSlot(of: request) ?? answer }
+        var entriesLeft = Self.checkEntries
+        var bytesLeft = shard.tuning.inlineBytes
+        while !answer.unchecked.isEmpty, answer.obstacle == nil, entriesLeft > 0, bytesLeft > 0 {
+            let chunk = firstChunk(of: answer.unchecked)
+            guard let contents = chunk.contents else {
+                guard answer.unchecked == request.slots else { return answer }
+                return checkFirstSlot(of: request) ?? answer
+            }
+            answer.obstacle = visit(KeyedMapVisit(.check, slots: [chunk.slots])).obstacle
+            answer.unchecked.removeFirst(chunk.slots.count)
+            entriesLeft -= contents.entries
+            bytesLeft -= contents.bytes
+        }
+        return answer
+    }
+
+    /// Returns nil until the background check of a large slot has ended.
+    private func checkFirstSlot(of request: MoveCheck.Request) -> MoveCheck? {
+        let result = shard.moveWork.earlyCheck.poll(inline: shard.tuning.worksInline) {
+            { [maps = captureMaps()] in
+                let work = maps.check(request.slots.prefix(1), within: request.spareBytes)
+                let rest = request.slots.dropFirst()
+                return (request, MoveCheck(unchecked: rest, obstacle: work.obstacle, largest: work.largest))
+            }
+        }
+        guard let result else { return nil }
+        shard.moveWork.earlyCheck.discard()
+        return result.request == request ? result.answer : nil
+    }
+
+    /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its
+    /// later calls could pass such a call.
+    private func checkEarlyWork() throws(LockstepError) {
+        lazy var keyed = shard.keyedMethods
+        guard system.hasWork(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
+            return
+        }
+        throw LockstepError(
+            .unsupported,
+            "Shard \(index) of \"\(family)\" has timers or calls from Lockstep 0.1.0, which cannot move with their keys. Resize after they have run, or cancel the timers and set them again."
+        )
+    }
+
+    // MARK: - During a move
+
+    /// Holds some slots, so that their entries stay as they are checked. Returns a receipt with the state of the check.
+    func holdAndCheck(_ slots: Range<Int>) -> PartReceipt {
+        for slot in slots { shard.state.holds[slot, default: SlotHold()].isArriving = true }
+        let inline = shard.tuning.worksInline
+        let check = shard.moveWork.check.poll(inline: inline) {
+            // A poller that waited for the members would wait for itself.
+            let members = inline ? nil : shard.memberMemory
+            return { [maps = captureMaps(), ownSpareBytes = system.spareMemoryBytes] in
+                // Most slots need so little memory that no member has to be asked.
+                if maps.check(slots, within: 0).obstacle == nil { return .passed }
+                let spareBytes = members?.waitForLeastSpareBytes() ?? ownSpareBytes
+                return maps.check(slots, within: spareBytes).obstacle == nil ? .passed : .failed
+            }
+        }
+        return PartReceipt(
+            entryCounts: [:], isLast: true, nextSlots: slots, check: check ?? .pending,
+            pause: check == nil ? shard.moveWork.check.pause : 0)
+    }
+
+    /// Returns true if the shard may give up the next slots of an order.
+    func canMove(_ slots: Range<Int>, of order: MoveOrder) -> Bool {
+        guard order.checksEntries == true else { return true }
+        // Without the hash, a resize that takes a multiple of the period would meet an obstacle in every attempt.
+        if let period = shard.tuning.obstaclesOneIn, StableHash.mix(system.context.version, 0).isMultiple(of: period) {
+            return false
+        }
+        if let check = order.check { return check == .passed }
+        return visit(KeyedMapVisit(.check, slots: [slots])).obstacle == nil
+    }
+}
+
+extension CapturedMaps {
+    fileprivate func check(_ slots: Range<Int>, within spareBytes: Int) -> KeyedMapVisit {
+        var work = KeyedMapVisit(.check, slots: [slots])
+        work.spareMemoryBytes = spareBytes
+        return visit(work)
+    }
+}

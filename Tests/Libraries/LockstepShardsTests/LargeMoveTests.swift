@@ -1,0 +1,183 @@
+import Dispatch
+import Glibc
+import LockstepTesting
+import Synchronization
+import Testing
+
+@testable import Lockstep
+@testable import LockstepShards
+
+/// An element of a list. Encoding or decoding a slow element takes until the test has made further writes.
+struct Grain: Codable, Sendable {
+    /// The number of the test's rounds of writes; nil while it makes none.
+    static let rounds = Mutex<Int?>(nil)
+    static let waits = Atomic(0)
+
+    let text: String
+
+    init(_ text: String) { self.text = text }
+
+    init(from decoder: any Decoder) throws {
+        text = try String(from: decoder)
+        waitIfSlow()
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        waitIfSlow()
+        try text.encode(to: encoder)
+    }
+
+    private func waitIfSlow() {
+        guard text == "slow", let start = Self.rounds.withLock({ $0 }) else { return }
+        Self.waits.add(1, ordering: .relaxed)
+        while let rounds = Self.rounds.withLock({ $0 }), rounds < start + 2 { usleep(1000) }
+    }
+}
+
+@Replicated
+distributed actor Silos {
+    struct Silo: Codable, Sendable { var grains = ReplicatedArray<Grain>() }
+
+    private var silos = KeyedMap<String, Silo>()
+
+    @Keyed(by: "key")
+    distributed func add(_ texts: [String], to key: String) {
+        silos[key, default: Silo()].grains += texts.map { Grain($0) }
+    }
+
+    @Keyed(by: "key") @Query
+    distributed func texts(of key: String) -> [String] { silos[key]?.grains.map(\.text) ?? [] }
+}
+
+// The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
+@Suite("Resizes with large entries", .timeLimit(.minutes(2)))
+struct LargeMoveTests {
+    @Test("Writes to both shards and to the next slot go on while a large entry is encoded and decoded")
+    func writesGoOn() async throws {
+        try await withCluster(of: 1) { nodes in
+            let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
+            let texts = Array(repeating: String(repeating: "x", count: 4000), count: 300) + ["slow"]
+            try await silos.add(texts, to: "a")
+            let neighbor = try #require((0...).lazy.map { "\($0)" }.first { try $0.slot == "a".slot + 1 })
+            Grain.rounds.withLock { $0 = 0 }
+            defer { Grain.rounds.withLock { $0 = nil } }
+            let resize = Task {
+                defer { Grain.rounds.withLock { $0 = nil } }
+                try await silos.shards.resize(to: 2)
+            }
+            while Grain.rounds.withLock({ $0 != nil }) {
+                for key in ["b", "d", neighbor] { try await silos.add([], to: key) }
+                Grain.rounds.withLock { $0? += 1 }
+            }
+            try await resize.value
+            #expect(Grain.waits.load(ordering: .relaxed) > 0)
+            #expect(try await silos.texts(of: "a") == texts)
+            #expect(try await silos.shards.verify().map(\.entries) == [1, 3])
+        }
+    }
+
+    @Test("Entries that are larger than a message move in pieces, while the replicas are rebuilt from snapshots")
+    func pieces() async throws {
+        try await withCluster(of: 1) { nodes in
+            var tuning = ShardTuning()
+            tuning.inlineBytes = 1000
+            tuning.pieceBytes = 1000
+            tuning.partSlots = Slot.count
+            var options = GroupOptions()
+            options.restoresOneIn = 3
+            let crates = try await nodes[0].host(
+                "crates", shards: 1, placement: .everyone, options: options, tuning: tuning, performing: { _, _ in }
+            ) { Crates(actorSystem: $0) }
+            let bytes = (0..<20_000).map { UInt8($0 % 251) }
+            let keys = ["a", "{a}1", "{a}2", "b"]
+            try await crates.add(bytes, to: keys)
+            for count in [2, 1] {
+                try await crates.shards.resize(to: count)
+                #expect(try await crates.read(keys) == Array(repeating: bytes, count: keys.count))
+            }
+            try await crates.shards.verify()
+        }
+    }
+
+    @Test(
+        "A resize is refused while any member lacks the memory to move the largest entries of all shards",
+        arguments: [(0, 20), (1, 40)])
+    func resizeWithoutMemory(tightNode: Int, spareMiB: Int) async throws {
+        try await withCluster(of: 2, configure: { $0.memoryLimitBytes = .max }) { nodes in
+            async let other = nodes[1].host("crates", shards: 3) { Crates(actorSystem: $0) }
+            let crates = try await nodes[0].host("crates", shards: 3) { Crates(actorSystem: $0) }
+            _ = try await other
+            for key in ["a", "c"] { try await crates.add(Array(repeating: 7, count: 3 << 20), to: [key]) }
+            let watch = try #require(
+                MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
+            watch.note(usedBytes: (100 - spareMiB) << 20)
+            let error = await #expect(throws: LockstepError.self) { try await crates.shards.resize(to: 1) }
+            #expect(error?.message.contains("has changed nothing. The key") == true)
+            #expect(error?.message.contains("only \(spareMiB) MiB below") == true)
+            watch.note(usedBytes: 50 << 20)
+            try await crates.shards.resize(to: 1)
+            #expect(try await crates.shards.verify().map(\.entries) == [2, 0, 0])
+        }
+    }
+
+    @Test("A resize stops before an entry for which a member has no memory any more", arguments: [0, 1])
+    func growth(tightNode: Int) async throws {
+        try await withCluster(of: 2, configure: { $0.memoryLimitBytes = .max }) { nodes in
+            async let other = nodes[1].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            _ = try await other
+            try await crates.add(Array(repeating: 7, count: 3 << 20), to: ["a"])
+            let watch = try #require(
+                MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
+            watch.note(usedBytes: 80 << 20)
+            let error = await #expect(throws: LockstepError.self) {
+                try await crates.shards.groups.withControl(within: crates.shards.timeout) { control in
+                    try await control.moveSlots(toShards: 2) { _ in }
+                }
+            }
+            #expect(error?.message.contains("Calls still find every key. The key \"a\"") == true)
+            try await crates.add([8], to: ["a"])
+            watch.note(usedBytes: 50 << 20)
+            try await crates.shards.resize(to: 2)
+            #expect(try await crates.shards.verify().map(\.entries) == [0, 1])
+            #expect(try await crates.read(["a"])[0].suffix(2) == [7, 8])
+        }
+    }
+
+    @Test("The check of a move cannot run as an update, because its answer differs between replicas")
+    func orderedCheck() async throws {
+        try await withCluster(of: 1) { nodes in
+            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            let check = try ShardMethod.checkMove.call(MoveCheck.Request(attempt: 0, slots: Slot.all, spareBytes: 0))
+            var calls = CallList()
+            calls.append(try ShardMethod.read.call(OrderedQuery(call: check, keys: [0])))
+            let outcomes = try await crates.shards.groups.run(calls, at: 0, by: Duration.seconds(60).deadline)
+            let error = #expect(throws: LockstepError.self) { try outcomes[0].value() as [UInt8] }
+            #expect(error?.code == .unsupported)
+        }
+    }
+
+    @Test("A member that does not report its memory is not taken to have enough")
+    func silentMember() async throws {
+        try await withCluster(of: 2) { nodes in
+            async let other = nodes[1].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            try await other.shards.verify()
+            let (begun, beginning) = AsyncStream<Void>.makeStream()
+            let pause = DispatchSemaphore(value: 0)
+            defer { pause.signal() }
+            let block: @Sendable () -> Void = { pause.wait() }
+            Task(executorPreference: nodes[1].executor) {
+                beginning.finish()
+                block()
+            }
+            for await _ in begun {}
+            let patience = Duration.milliseconds(200)
+            await #expect(throws: LockstepError.self) {
+                try await crates.shards.groups.withControl(within: patience.nanoseconds) {
+                    try await MemberMemory($0.map).leastSpareBytes(within: patience)
+                }
+            }
+        }
+    }
+}
