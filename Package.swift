@@ -390,7 +390,10 @@ let package = Package(
         .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",
-            ["Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting", .nioCore],
+            [
+                "Lockstep", "LockstepRedis", "LockstepServing", "LockstepShards", "LockstepStore", "LockstepTesting",
+                .nioCore,
+            ],
             exclude: ["commands.txt"]),
         .tests(
             "Services/LockstepStreamsTests",

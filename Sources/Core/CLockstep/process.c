@@ -58,9 +58,12 @@ bool lockstep_turn_is_over(uint32_t calls) {
     return true;
 }
 
-void lockstep_limit_arenas(void) {
+void lockstep_tune_heap(void) {
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
     if (!getenv("MALLOC_ARENA_MAX")) mallopt(M_ARENA_MAX, processors > 4 ? (int)processors : 4);
+    // glibc raises both thresholds with each large buffer that is freed, and then keeps up to 64 MiB of free memory in each arena.
+    if (!getenv("MALLOC_MMAP_THRESHOLD_")) mallopt(M_MMAP_THRESHOLD, 4 << 20);
+    if (!getenv("MALLOC_TRIM_THRESHOLD_")) mallopt(M_TRIM_THRESHOLD, 8 << 20);
 }
 
 void lockstep_trim_heap(void) { malloc_trim(0); }

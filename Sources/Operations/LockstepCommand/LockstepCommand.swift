@@ -5,7 +5,7 @@ import LockstepConsole
 @main
 enum Program {
     static func main() async {
-        lockstep_limit_arenas()
+        lockstep_tune_heap()
         await LockstepCommand.runAndExit()
     }
 }

@@ -39,6 +39,11 @@ actor RedisLoop {
         Task(executorPreference: tasks) { try await body() }
     }
 
+    /// Runs `body` when the other clients have had their turn.
+    static func afterReadingSockets(_ body: @escaping @RedisLoop () -> Void) {
+        tasks.afterReadingSockets { assumeIsolated(body) }
+    }
+
     /// Runs `body` at a time, unless the result is cancelled before.
     static func schedule(at time: NIODeadline, _ body: @escaping @RedisLoop () -> Void) -> Scheduled<Void> {
         eventLoop.scheduleTask(deadline: time) { assumeIsolated(body) }

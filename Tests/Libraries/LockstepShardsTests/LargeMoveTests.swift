@@ -52,11 +52,17 @@ distributed actor Silos {
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
 @Suite("Resizes with large entries", .timeLimit(.minutes(2)))
 struct LargeMoveTests {
+    private func moveWithoutEarlyCheck(_ crates: Crates.Sharded, toShards count: Int) async throws {
+        try await crates.shards.groups.withControl(within: crates.shards.timeout) { control in
+            try await control.moveSlots(toShards: count) { _ in }
+        }
+    }
+
     @Test("Writes to both shards and to the next slot go on while a large entry is encoded and decoded")
     func writesGoOn() async throws {
         try await withCluster(of: 1) { nodes in
             let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
-            let texts = Array(repeating: String(repeating: "x", count: 4000), count: 300) + ["slow"]
+            let texts = Array(repeating: String(repeating: "x", count: 4000), count: 600) + ["slow"]
             try await silos.add(texts, to: "a")
             let neighbor = try #require((0...).lazy.map { "\($0)" }.first { try $0.slot == "a".slot + 1 })
             Grain.rounds.withLock { $0 = 0 }
@@ -131,9 +137,7 @@ struct LargeMoveTests {
                 MemoryWatch(limitBytes: 100 << 20, nodes[tightNode].lifecycle.incarnation.registry))
             watch.note(usedBytes: 80 << 20)
             let error = await #expect(throws: LockstepError.self) {
-                try await crates.shards.groups.withControl(within: crates.shards.timeout) { control in
-                    try await control.moveSlots(toShards: 2) { _ in }
-                }
+                try await moveWithoutEarlyCheck(crates, toShards: 2)
             }
             #expect(error?.message.contains("Calls still find every key. The key \"a\"") == true)
             try await crates.add([8], to: ["a"])
@@ -142,6 +146,32 @@ struct LargeMoveTests {
             #expect(try await crates.shards.verify().map(\.entries) == [0, 1])
             #expect(try await crates.read(["a"])[0].suffix(2) == [7, 8])
         }
+    }
+
+    @Test("A resize does not stop because of the memory that its last move has left behind")
+    func leftovers() async throws {
+        try await withCluster(of: 1, configure: { $0.memoryLimitBytes = .max }) { nodes in
+            let crates = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }
+            try await crates.add(Array(repeating: 7, count: 3 << 20), to: ["a"])
+            let watch = try #require(MemoryWatch(limitBytes: 100 << 20, nodes[0].lifecycle.incarnation.registry))
+            for (count, usedMiB) in [(2, 70), (1, 80)] {
+                watch.note(usedBytes: usedMiB << 20)
+                try await moveWithoutEarlyCheck(crates, toShards: count)
+            }
+        }
+    }
+
+    @Test("An update moves a long string itself, and leaves a shorter list of many elements to another thread")
+    func weights() {
+        func isInline(_ value: some Codable & Sendable) -> Bool {
+            var map = KeyedMap([(key: "a", value: value)])
+            var work = KeyedMapVisit(.copy, slots: [Slot.all])
+            work.sizeLimit = .stopAbove(ShardTuning().inlineBytes)
+            work.visit(&map, named: "map")
+            return work.isComplete
+        }
+        #expect(isInline(String(repeating: "x", count: 1 << 20)))
+        #expect(!isInline([Int](repeating: 1, count: 40_000)))
     }
 
     @Test("The check of a move cannot run as an update, because its answer differs between replicas")

@@ -28,7 +28,7 @@ struct ShardSimulationTests {
         arguments: ShardBug.allCases.filter { $0 != .newFormEarly })
     func notices(injectedBug: ShardBug) {
         // These bugs show in few runs, so the search begins at the seed that has shown them last.
-        let firstSeeds: [ShardBug: UInt64] = [.noMarks: 11, .noValidation: 67]
+        let firstSeeds: [ShardBug: UInt64] = [.noMarks: 16, .noValidation: 67]
         #expect(
             (firstSeeds[injectedBug, default: 1]...200).contains {
                 ShardSimulation(seed: $0, faults: [], injectedBug: injectedBug).run().violation != nil

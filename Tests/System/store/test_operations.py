@@ -103,3 +103,20 @@ def test_a_node_ignores_the_number_of_shards_at_a_later_start():
         store.options = ["--shards=4"]
         # This fails unless all nodes serve again.
         store.start_all()
+
+
+def test_a_resize_with_large_values_outlives_the_death_of_each_node(processes):
+    with Store("--shards=1") as store:
+        values = {key: os.urandom(5 << 20) for key in "abcd"}
+        for key, value in values.items():
+            assert store.connect(0)("SET", key, value) == "OK"
+        for victim, count in enumerate([4, 1, 2]):
+            resize = processes.start([LOCKSTEP, "shards", "resize", "store", "--to", count, "--cluster", store.cluster])
+            # The command asks the node while it is stopped, and gets no answer.
+            time.sleep(0.3)
+            os.kill(store.processes[victim].pid, signal.SIGSTOP)
+            time.sleep(0.06)
+            store.kill(victim)
+            assert resize.wait(timeout=120) == 0
+            store.start_all()
+            assert all(store.connect(victim)("GET", key) == value for key, value in values.items())

@@ -30,8 +30,9 @@ bool lockstep_turn_is_over(uint32_t calls);
 int lockstep_die_with_parent(pid_t parent);
 
 // Lets the heap have one arena for each processor and at least four, unless MALLOC_ARENA_MAX is set. Each arena keeps the memory of its
-// own peak, so with the usual eight for each processor a server seems to leak for hours. Call it before the first thread starts.
-void lockstep_limit_arenas(void);
+// own peak, so with the usual eight for each processor a server seems to leak for hours. Also lets large buffers go back to the kernel
+// when they are freed. Call it before the first thread starts.
+void lockstep_tune_heap(void);
 
 // Returns the free pages of the heap to the kernel.
 void lockstep_trim_heap(void);

@@ -129,8 +129,9 @@ struct ShardSetup: Sendable {
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
-        if random.oneIn(4) {
-            tuning.inlineBytes = 24
+        // Large entries make a run several times longer, and no injected bug needs them.
+        if random.oneIn(4), injectedBug == nil {
+            tuning.inlineBytes = 256
             tuning.pieceBytes = 24
         }
     }

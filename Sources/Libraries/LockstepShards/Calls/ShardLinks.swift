@@ -153,9 +153,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
 
     func layout(by deadline: Int64) async throws -> SlotLayout {
         do {
-            return try await outlivingMembers(until: deadline) {
-                try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
-            }
+            return try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
         } catch let error as LockstepError where error.code == .noAnswer {
             throw LockstepError(
                 .notExecuted,

@@ -85,16 +85,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, `encodingFailed`
     ///   if an entry cannot be encoded or a member lacks the memory to move it, or the errors of ``verify()``.
     public func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
-        // A client's query fails when its member dies, and the resize goes on meanwhile.
-        var attemptsLeft = 3
-        while true {
-            attemptsLeft -= 1
-            do {
-                return try await groups.withControl(within: timeout) {
-                    try await $0.resize(to: count, progress: progress)
-                }
-            } catch let error as LockstepError where error.code == .noAnswer && attemptsLeft > 0 {}
-        }
+        try await groups.withControl(within: timeout) { try await $0.resize(to: count, progress: progress) }
     }
 
     /// Checks that each slot has exactly one owner, and that no message between two shards was lost. Calls go on meanwhile.

@@ -171,7 +171,7 @@ public struct KeyedMapVisit {
                 let start = writer.count
                 do {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
-                    try check(entryBytes: writer.count - start)
+                    try checkSize(ofEntryAt: start, in: writer)
                     entriesLeft -= 1
                     if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
                 } catch {
@@ -257,10 +257,18 @@ public struct KeyedMapVisit {
         )
     }
 
+    /// The bytes as which an element counts against ``SizeLimit/stopAbove(_:)``. Decoding an element takes much longer than copying it.
+    private static let bytesPerElement = 64
+
     /// Throws for an entry beyond the ``sizeLimit``.
     @usableFromInline
-    func check(entryBytes bytes: Int) throws {
-        if case .stopAbove(let limit) = sizeLimit, bytes > limit { throw WireError.tooLarge(excess: bytes - limit) }
+    func checkSize(ofEntryAt start: Int, in writer: borrowing WireWriter) throws {
+        let bytes = writer.count - start
+        if case .stopAbove(let limit) = sizeLimit, bytes * Self.bytesPerElement > limit {
+            let elements = try writer.withBytes { try MoveMemory.countElements(in: .init(rebasing: $0[start...])) }
+            let excess = max(bytes, elements * Self.bytesPerElement) - limit
+            if excess > 0 { throw WireError.tooLarge(excess: excess) }
+        }
         guard case .message = sizeLimit, bytes > Self.bytesMax else { return }
         throw LockstepError(
             .messageTooLarge, "An entry takes \(bytes) bytes, and only 512 MiB can travel between shards. Split it.")

@@ -41,12 +41,17 @@ package struct ShardControl: Sendable {
         map.group.timeout == .max ? map.group.usualTimeout : .nanoseconds(map.group.timeout)
     }
 
+    /// Runs a query, also if the member that a client has asked dies.
+    private func ask<Value>(_ query: () async throws -> Value) async throws -> Value {
+        try await outlivingMembers(until: timeout.deadline, query)
+    }
+
     /// Returns the map's state as soon as the shards have begun, and are known to agree.
     func summary() async throws -> ShardMap.Summary {
         let deadline = timeout.deadline
         let start = now()
         while true {
-            let summary = try await map.summary()
+            let summary = try await ask { try await map.summary() }
             if let reason = summary.halt { throw LockstepError.inconsistent(map.group.id, reason) }
             if summary.isChecked { return summary }
             guard now() < deadline else {
@@ -103,12 +108,12 @@ package struct ShardControl: Sendable {
     private func survey(consequence: String = "Nothing was changed") async throws -> ShardMap.Progress {
         let deadline = timeout.deadline
         let start = now()
-        while try await map.groupCount() == 0, now() < deadline { try await pause(since: start) }
-        let earlier = try await map.reports().number
+        while try await ask({ try await map.groupCount() }) == 0, now() < deadline { try await pause(since: start) }
+        let earlier = try await ask { try await map.reports().number }
         var progress: ShardMap.Progress
         repeat {
             try await pause(since: start)
-            progress = try await map.reports()
+            progress = try await ask { try await map.reports() }
             if progress.number == earlier || progress.isOutdated {
                 try await map.beginSurvey(replacing: earlier)
             } else if progress.reports.count == progress.shardCount {
@@ -171,7 +176,7 @@ package struct ShardControl: Sendable {
     private func check(_ request: MoveCheck.Request, at shard: Int) async throws -> MoveCheck {
         let start = now()
         while now() - start < Self.slotCheckTimeout.nanoseconds {
-            let check = try await links.checkMove(request, at: shard, within: timeout)
+            let check = try await ask { try await links.checkMove(request, at: shard, within: timeout) }
             guard check.unchecked == request.slots else { return check }
             try await pause(since: start)
         }

@@ -27,7 +27,8 @@ enum MoveMemory {
         return memory
     }
 
-    private static func countElements(in bytes: UnsafeRawBufferPointer) throws -> Int {
+    /// Returns the number of the values in an encoding, with those inside other values.
+    static func countElements(in bytes: UnsafeRawBufferPointer) throws -> Int {
         var reader = WireReader(bytes)
         var elements = 0
         while reader.left > 0 {

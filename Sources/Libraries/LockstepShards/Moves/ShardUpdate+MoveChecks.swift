@@ -33,11 +33,11 @@ extension ShardUpdate {
         var first = firstSlots(of: slots)
         while true {
             var work = KeyedMapVisit(.copy, slots: [first])
-            work.bytesLeft = shard.tuning.inlineBytes
+            work.bytesLeft = shard.tuning.chunkBytes
             work.sizeLimit = .stopAbove(shard.tuning.inlineBytes)
             visitMaps(&work)
             guard let stop = work.stopDigest else {
-                let bytes = shard.tuning.inlineBytes - work.bytesLeft
+                let bytes = shard.tuning.chunkBytes - work.bytesLeft
                 return Chunk(slots: first, contents: (work.copiedCounts.reduce(0, +), bytes))
             }
             guard first.count > 1 else { return Chunk(slots: first) }
@@ -53,7 +53,7 @@ extension ShardUpdate {
         var answer = MoveCheck(unchecked: request.slots.clamped(to: Slot.all))
         if shard.moveWork.earlyCheck.hasBegun { return checkFirstSlot(of: request) ?? answer }
         var entriesLeft = Self.checkEntries
-        var bytesLeft = shard.tuning.inlineBytes
+        var bytesLeft = shard.tuning.chunkBytes
         while !answer.unchecked.isEmpty, answer.obstacle == nil, entriesLeft > 0, bytesLeft > 0 {
             let chunk = firstChunk(of: answer.unchecked)
             guard let contents = chunk.contents else {
@@ -107,8 +107,10 @@ extension ShardUpdate {
             return { [maps = captureMaps(), ownSpareBytes = system.spareMemoryBytes] in
                 // Most slots need so little memory that no member has to be asked.
                 if maps.check(slots, within: 0).obstacle == nil { return .passed }
-                let spareBytes = members?.waitForLeastSpareBytes() ?? ownSpareBytes
-                return maps.check(slots, within: spareBytes).obstacle == nil ? .passed : .failed
+                let work = maps.check(slots, within: members?.waitForUsableBytes() ?? ownSpareBytes)
+                guard work.obstacle == nil else { return .failed }
+                if let largest = work.largest { members?.noteMove(needing: largest.memoryBytes) }
+                return .passed
             }
         }
         return PartReceipt(

@@ -4,8 +4,10 @@ package struct ShardTuning: Sendable {
     package var partEntries = 64
     /// The most slots that a shard gives up at once. The calls for these slots wait until their last part has arrived.
     package var partSlots = 256
-    /// The most bytes that an update encodes for a move, roughly. A larger slot or entry is left to another thread.
-    package var inlineBytes = 256 << 10
+    /// The most bytes of an entry that an update encodes for a move. A larger entry is left to another thread.
+    package var inlineBytes = 2 << 20
+    /// The bytes after which an update checks no further entry. Further entries of the same slot are left to another thread.
+    var chunkBytes: Int { inlineBytes / 8 }
     /// The size of the pieces in which such an entry travels.
     package var pieceBytes = 1 << 20
     /// True if no work is left to another thread, because the replicas are rebuilt too often to see its end.

@@ -8,10 +8,6 @@ import NIOCore
 /// A failure of the cluster closes the connection. Every client then asks another broker, and an idempotent producer can repeat its
 /// batches there, whether they were stored or not.
 final class Session {
-    /// The number of requests after which the other clients get their turn. Some requests are answered without any suspension.
-    private static let requestsPerTurn = 64
-    /// The pause between two turns. Without one, SwiftNIO would run the next turn before it reads any socket.
-    private static let turnPause = Duration.microseconds(50)
     private enum Login {
         case awaitsMechanism
         /// After version 0 of the handshake, the credentials come without the header of a request.
@@ -26,6 +22,8 @@ final class Session {
     private static let requestBytesMax = 64 << 20
     /// The most bytes of a request before the login, so that a client without the password cannot fill the node's memory.
     private static let loginBytesMax = 16 << 10
+    /// The number of requests after which the other clients get their turn. Some requests are answered without any suspension.
+    private static let requestsPerTurn = 64
     /// The only SASL mechanism.
     private static let plainMechanism = "PLAIN"
 
@@ -61,7 +59,9 @@ final class Session {
                 for answered in 1... {
                     try await answerFirst(of: &frames)
                     if frames.isEmpty { break }
-                    if answered.isMultiple(of: Self.requestsPerTurn) { try await Task.sleep(for: Self.turnPause) }
+                    if answered.isMultiple(of: Self.requestsPerTurn) {
+                        await withUnsafeContinuation { turn in Broker.loop.afterReadingSockets { turn.resume() } }
+                    }
                 }
             } catch {
                 // The closed connection is the error that the client gets.

@@ -31,8 +31,6 @@ final class Session {
 
     /// The time after which a session lets the other clients have their turn.
     private static let turnTime = TimeAmount.milliseconds(1)
-    /// The pause between two turns. Without one, SwiftNIO would run the next turn before it reads any socket.
-    private static let turnPause = TimeAmount.microseconds(50)
     /// The size of the replies that are sent although further commands wait.
     private static let unflushedBytesMax = 1 << 16
     private static let table = CommandTable(Command.all + NodeCommands.all)
@@ -143,7 +141,7 @@ final class Session {
         case .command(let words) where .now() < turnEnd: return words
         case .command(let words):
             connection.putBack(CollectionOfOne(words))
-            _ = RedisLoop.schedule(at: .now() + Self.turnPause) { self.beginTurn() }
+            RedisLoop.afterReadingSockets { self.beginTurn() }
         case .nothingYet:
             activity = .idle
             separateCount = 0
