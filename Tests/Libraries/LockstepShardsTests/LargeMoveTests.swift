@@ -12,6 +12,8 @@ struct Grain: Codable, Sendable {
     /// The number of the test's rounds of writes; nil while it makes none.
     static let rounds = Mutex<Int?>(nil)
     static let waits = Atomic(0)
+    /// The number of times that a slow element can still be encoded.
+    static let encodingsLeft = Atomic(Int.max)
 
     let text: String
 
@@ -24,6 +26,7 @@ struct Grain: Codable, Sendable {
 
     func encode(to encoder: any Encoder) throws {
         waitIfSlow()
+        if text == "slow", Self.encodingsLeft.subtract(1, ordering: .relaxed).newValue < 0 { throw CancellationError() }
         try text.encode(to: encoder)
     }
 
@@ -50,10 +53,12 @@ distributed actor Silos {
 }
 
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
-@Suite("Resizes with large entries", .timeLimit(.minutes(2)))
+@Suite("Resizes with large entries", .serialized, .timeLimit(.minutes(2)))
 struct LargeMoveTests {
-    private func moveWithoutEarlyCheck(_ crates: Crates.Sharded, toShards count: Int) async throws {
-        try await crates.shards.groups.withControl(within: crates.shards.timeout) { control in
+    private let texts = Array(repeating: String(repeating: "x", count: 4000), count: 600) + ["slow"]
+
+    private func moveWithoutEarlyCheck(_ actor: some ShardedHandle, toShards count: Int) async throws {
+        try await actor.shards.groups.withControl(within: actor.shards.timeout) { control in
             try await control.moveSlots(toShards: count) { _ in }
         }
     }
@@ -62,7 +67,6 @@ struct LargeMoveTests {
     func writesGoOn() async throws {
         try await withCluster(of: 1) { nodes in
             let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
-            let texts = Array(repeating: String(repeating: "x", count: 4000), count: 600) + ["slow"]
             try await silos.add(texts, to: "a")
             let neighbor = try #require((0...).lazy.map { "\($0)" }.first { try $0.slot == "a".slot + 1 })
             Grain.rounds.withLock { $0 = 0 }
@@ -76,9 +80,76 @@ struct LargeMoveTests {
                 Grain.rounds.withLock { $0? += 1 }
             }
             try await resize.value
-            #expect(Grain.waits.load(ordering: .relaxed) > 0)
+            #expect(Grain.waits.exchange(0, ordering: .relaxed) > 0)
             #expect(try await silos.texts(of: "a") == texts)
             #expect(try await silos.shards.verify().map(\.entries) == [1, 3])
+        }
+    }
+
+    @Test("A shard reports the slot that it is checking as its own, so that a repair would keep the slot")
+    func heldSlot() async throws {
+        try await withCluster(of: 1) { nodes in
+            let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
+            try await silos.add(texts, to: "a")
+            Grain.rounds.withLock { $0 = 0 }
+            defer { Grain.rounds.withLock { $0 = nil } }
+            let move = Task { try await moveWithoutEarlyCheck(silos, toShards: 2) }
+            try await waitUntil { Grain.waits.exchange(0, ordering: .relaxed) > 0 }
+            let shards = try await silos.shards.verify()
+            #expect(shards[0].heldSlots == 1)
+            #expect(shards[0].slots + shards[1].slots == Slot.count)
+            Grain.rounds.withLock { $0 = nil }
+            try await move.value
+        }
+    }
+
+    @Test("An entry that grows while its target is down is checked against the free memory")
+    func lateGrowth() async throws {
+        try await withTestCluster(of: 3, durable: true, configure: { $0.memoryLimitBytes = .max }) { cluster in
+            var tuning = ShardTuning()
+            tuning.partSlots = Slot.count
+            func host(on name: String) async throws -> Crates.Sharded {
+                try await cluster[name].host(
+                    "crates", shards: 2, placement: .replicas(1), options: GroupOptions(durability: .everyMember),
+                    tuning: tuning, performing: { _, _ in }
+                ) { Crates(actorSystem: $0) }
+            }
+            var handles: [String: Crates.Sharded] = [:]
+            for name in cluster.names { handles[name] = try await host(on: name) }
+            let shards = try #require(handles["a"]).shards
+            try await shards.verify()
+            let target = try await shards.shard(0).group.status().placement.replicas[0]
+            let source = try await shards.shard(1).group.status().placement.replicas[0]
+            try #require(source != target)
+            let crates = try #require(handles[source])
+            try await waitUntil { try await crates.shards.shard(1).group.status().outbox == 0 }
+            try await cluster.crash([target])
+            let move = Task { try await moveWithoutEarlyCheck(crates, toShards: 1) }
+            try await waitUntil { try await crates.shards.shard(1).group.status().outbox > 0 }
+            try await crates.add(Array(repeating: 7, count: 3 << 20), to: ["a"])
+            try MemoryWatch(limitBytes: 100 << 20, cluster[source].lifecycle.incarnation.registry)?.note(
+                usedBytes: 80 << 20)
+            try await Task.sleep(for: .milliseconds(300))
+            try await cluster.start([target])
+            _ = try await host(on: target)
+            let error = await #expect(throws: LockstepError.self) { try await move.value }
+            #expect(error?.message.contains("Calls still find every key") == true)
+        }
+    }
+
+    @Test("A source goes on polling after a failed encoding, as do the replicas whose encoding has not failed yet")
+    func failedEncoding() async throws {
+        try await withCluster(of: 1) { nodes in
+            let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
+            try await silos.add(texts, to: "a")
+            Grain.encodingsLeft.store(1, ordering: .relaxed)
+            defer { Grain.encodingsLeft.store(.max, ordering: .relaxed) }
+            let move = Task { try await moveWithoutEarlyCheck(silos, toShards: 2) }
+            defer { move.cancel() }
+            try await waitUntil { Grain.encodingsLeft.load(ordering: .relaxed) < 0 }
+            let target = try await silos.shards.shard(1).group
+            let updates = try await target.status().updates
+            try await waitUntil { try await target.status().updates > updates + 20 }
         }
     }
 
@@ -158,6 +229,19 @@ struct LargeMoveTests {
                 watch.note(usedBytes: usedMiB << 20)
                 try await moveWithoutEarlyCheck(crates, toShards: count)
             }
+        }
+    }
+
+    @Test("Two moves at once do not count on the same free memory")
+    func reservations() async throws {
+        try await withCluster(of: 1) { nodes in
+            let shards = try await nodes[0].host("crates", shards: 1) { Crates(actorSystem: $0) }.shards
+            let memory = try await shards.groups.withControl(within: shards.timeout) { MemberMemory($0.map) }
+            withExtendedLifetime(memory.reserve(60, of: 100)) {
+                #expect(memory.reserve(60, of: 100) == nil)
+                #expect(memory.reserve(40, of: 50) != nil)
+            }
+            #expect(memory.reserve(60, of: 100) != nil)
         }
     }
 

@@ -4,8 +4,8 @@ struct MoveWork {
 
     /// The check of a large slot before a resize.
     let earlyCheck = BackgroundWork<(request: MoveCheck.Request, answer: MoveCheck)>()
-    /// The check of the large slot that the shard gives up next.
-    let check = BackgroundWork<SlotCheck>()
+    /// The check of the large slot that the shard gives up next. Its result keeps the memory reserved until the slot has left.
+    let check = BackgroundWork<(verdict: SlotCheck, memory: MemberMemory.Reservation?)>()
     /// The encoding of the large entry that leaves next, for a level. The entry is nil if it cannot be encoded for that level.
     let encoding = BackgroundWork<(level: Int, entry: LargeEntry?)>()
     /// The decoding of a large entry that has arrived, by its source.

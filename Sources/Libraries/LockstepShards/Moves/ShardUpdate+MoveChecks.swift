@@ -106,15 +106,17 @@ extension ShardUpdate {
             let members = inline ? nil : shard.memberMemory
             return { [maps = captureMaps(), ownSpareBytes = system.spareMemoryBytes] in
                 // Most slots need so little memory that no member has to be asked.
-                if maps.check(slots, within: 0).obstacle == nil { return .passed }
-                let work = maps.check(slots, within: members?.waitForUsableBytes() ?? ownSpareBytes)
-                guard work.obstacle == nil else { return .failed }
-                if let largest = work.largest { members?.noteMove(needing: largest.memoryBytes) }
-                return .passed
+                if maps.check(slots, within: 0).obstacle == nil { return (.passed, nil) }
+                let usableBytes = members?.waitForUsableBytes() ?? ownSpareBytes
+                let work = maps.check(slots, within: usableBytes)
+                guard work.obstacle == nil else { return (.failed, nil) }
+                guard let members, let largest = work.largest else { return (.passed, nil) }
+                let memory = members.reserve(largest.memoryBytes, of: usableBytes)
+                return (memory == nil ? .failed : .passed, memory)
             }
         }
         return PartReceipt(
-            entryCounts: [:], isLast: true, nextSlots: slots, check: check ?? .pending,
+            entryCounts: [:], isLast: true, nextSlots: slots, check: check?.verdict ?? .pending,
             pause: check == nil ? shard.moveWork.check.pause : 0)
     }
 

@@ -44,6 +44,7 @@ extension ShardUpdate {
             var removal = KeyedMapVisit(.remove, slots: [leaving])
             if receipt.isLast {
                 shard.state.leaving = nil
+                shard.moveWork.check.discard()
             } else {
                 let counts = receipt.entryCounts.map { (shard.keyedMaps.presentNames[$0.key] ?? $0.key, $0.value) }
                 removal.entriesByMap = Dictionary(counts, uniquingKeysWith: +)
@@ -83,8 +84,8 @@ extension ShardUpdate {
                 part.receipt = holdAndCheck(next)
                 return try send(.part(part), to: order.to)
             }
-            shard.moveWork.check.discard()
             guard canMove(next, of: order) else {
+                shard.moveWork.check.discard()
                 if order.check != nil { try endArrival(of: next) }
                 map.noteStopped(order.number, keeping: order.slots, inEpoch: shard.state.epoch)
                 return try beginNextOrder()
