@@ -10,7 +10,9 @@ package final class EventLoopTasks: TaskExecutor {
     /// The time for which no turn is due. SwiftNIO reads its sockets only when it has no task to run.
     private static let turnPause = TimeAmount.microseconds(50)
 
-    private let nextTurns = Mutex<[@Sendable () -> Void]>([])
+    private struct Turn { let run: @Sendable () -> Void }
+
+    private let nextTurns = Mutex<[Turn]>([])
 
     package init() {}
 
@@ -19,11 +21,11 @@ package final class EventLoopTasks: TaskExecutor {
     /// All busy clients share one pause, which begins again with each of them. Otherwise each would run in the pause of another.
     package func afterReadingSockets(_ turn: @escaping @Sendable () -> Void) {
         let count = nextTurns.withLock { turns in
-            turns.append(turn)
+            turns.append(Turn(run: turn))
             return turns.count
         }
         eventLoop.scheduleTask(in: Self.turnPause) { [self] in
-            for turn in nextTurns.withLock({ $0.count == count ? exchange(&$0, with: []) : [] }) { turn() }
+            for turn in nextTurns.withLock({ $0.count == count ? exchange(&$0, with: []) : [] }) { turn.run() }
         }
     }
 
