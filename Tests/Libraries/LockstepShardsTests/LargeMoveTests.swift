@@ -52,6 +52,28 @@ distributed actor Silos {
     distributed func texts(of key: String) -> [String] { silos[key]?.grains.map(\.text) ?? [] }
 }
 
+enum OfGrains {
+    @Replicated
+    distributed actor Bins {
+        private var grains = KeyedMap<String, [Grain]>()
+
+        @Keyed(by: "key")
+        distributed func add(_ more: [String], to key: String) { grains[key, default: []] += more.map { Grain($0) } }
+    }
+}
+
+enum OfTexts {
+    @Replicated(level: 2)
+    distributed actor Bins {
+        @Migrated(
+            from: "grains", at: 2, up: { (grains: [Grain]) in grains.map(\.text) }, down: { $0.map { Grain($0) } })
+        private var texts = KeyedMap<String, [String]>()
+
+        @Keyed(by: "key")
+        distributed func add(_ more: [String], to key: String) { texts[key, default: []] += more }
+    }
+}
+
 // The keys "b", "c", "d" and "a" are in the first, second, third and last quarter of the slots.
 @Suite("Resizes with large entries", .serialized, .timeLimit(.minutes(2)))
 struct LargeMoveTests {
@@ -268,6 +290,42 @@ struct LargeMoveTests {
             let outcomes = try await crates.shards.groups.run(calls, at: 0, by: Duration.seconds(60).deadline)
             let error = #expect(throws: LockstepError.self) { try outcomes[0].value() as [UInt8] }
             #expect(error?.code == .unsupported)
+        }
+    }
+
+    @Test("When a member dies during the check of a resize, no other member runs the same decoders")
+    func dyingChecker() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            _ = try await cluster.host("silos", shards: 1) { Silos(actorSystem: $0) }
+            let client = try await cluster["a"].connectClient()
+            let silos = try await client.shards(Silos.self, "silos")
+            try await silos.add(texts, to: "a")
+            Grain.waits.store(0, ordering: .relaxed)
+            Grain.rounds.withLock { $0 = 0 }
+            defer { Grain.rounds.withLock { $0 = nil } }
+            let resize = Task { try await silos.shards.resize(to: 2) }
+            try await waitUntil { Grain.waits.load(ordering: .relaxed) > 0 }
+            let request = MoveCheck.Request(attempt: 0, slots: Slot.all, spareBytes: .max)
+            let checker = try await silos.shards.groups.checkMove(request, at: 0, within: .seconds(60)).checker
+            try await cluster.crash(cluster.names.filter { try cluster[$0].membership.view.me.incarnation == checker })
+            let error = await #expect(throws: LockstepError.self) { try await resize.value }
+            #expect(error?.message.contains("fix the decoder") == true)
+            #expect(Grain.waits.exchange(0, ordering: .relaxed) == 1)
+            await client.close()
+        }
+    }
+
+    @Test("During an upgrade, a large entry whose older form cannot be encoded stays with its shard and serves calls")
+    func olderForm() async throws {
+        try await withCluster(of: 2) { nodes in
+            let bins = try await nodes[0].host("bins", shards: 1) { OfTexts.Bins(actorSystem: $0) }
+            _ = try await nodes[1].host("bins", shards: 1) { OfGrains.Bins(actorSystem: $0) }
+            try await bins.add(texts, to: "a")
+            Grain.encodingsLeft.store(0, ordering: .relaxed)
+            defer { Grain.encodingsLeft.store(.max, ordering: .relaxed) }
+            let error = await #expect(throws: LockstepError.self) { try await moveWithoutEarlyCheck(bins, toShards: 2) }
+            #expect(error?.message.contains("Calls still find every key") == true)
+            try await bins.add([], to: "a")
         }
     }
 

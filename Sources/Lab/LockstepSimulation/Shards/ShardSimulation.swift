@@ -129,8 +129,8 @@ struct ShardSetup: Sendable {
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
-        // Large entries make a run several times longer, and no injected bug needs them.
-        if random.oneIn(4), injectedBug == nil {
+        // Large entries make a run several times longer, and the runs without faults search for injected bugs, which need none.
+        if random.oneIn(4), hasFaults {
             tuning.inlineBytes = 256
             tuning.pieceBytes = 24
         }

@@ -92,6 +92,8 @@ public struct KeyedMapVisit {
     @usableFromInline var decoded: DecodedMap?
     /// The error of an entry that could not be encoded, and so was neither copied nor removed.
     @usableFromInline var failure: (any Error)?
+    /// True if ``Work/check`` has met a map of ``AlwaysDecodable`` values, which only Lockstep's own services have.
+    @usableFromInline var isOfService = false
     /// The entry at which ``Work/check`` has stopped.
     var obstacle: MoveCheck.Obstacle?
     /// The checked entry whose move needs the most memory, unless that is negligible.
@@ -199,6 +201,7 @@ public struct KeyedMapVisit {
     @inlinable
     mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
         let triesValues = !(Value.self is any AlwaysDecodable.Type)
+        if !triesValues { isOfService = true }
         guard triesValues || spareMemoryBytes < .max else { return }
         for rank in chosen.map(map.ranks(ofDigests:)).joined() where isComplete {
             let (_, key, value) = map.entry(at: rank)

@@ -173,11 +173,26 @@ package struct ShardControl: Sendable {
     }
 
     /// Asks a shard until it has checked at least one slot.
+    ///
+    /// A user's decoder that traps ends the member that checks its entry. So no second member decodes the same slots.
     private func check(_ request: MoveCheck.Request, at shard: Int) async throws -> MoveCheck {
         let start = now()
+        var request = request
         while now() - start < Self.slotCheckTimeout.nanoseconds {
-            let check = try await ask { try await links.checkMove(request, at: shard, within: timeout) }
+            let check = try await ask {
+                defer { request.checkers = request.checkers ?? [] }
+                return try await links.checkMove(request, at: shard, within: timeout)
+            }
+            guard check.isDeclined != true else {
+                throw LockstepError(
+                    .noAnswer,
+                    """
+                    A member of "\(map.group.id.shard(shard))" has gone while it checked the entries from slot \(request.slots.lowerBound) on. \
+                    Nothing was changed. If that member has crashed in a decoder, fix the decoder. Then run the resize again.
+                    """)
+            }
             guard check.unchecked == request.slots else { return check }
+            request.checkers = check.checker.map { [$0] }
             try await pause(since: start)
         }
         throw LockstepError(

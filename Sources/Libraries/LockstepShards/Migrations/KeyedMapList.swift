@@ -51,6 +51,11 @@ public struct KeyedMapList: Sendable {
         return entries
     }
 
+    /// Returns true if the entries of some map travel in an older form at a level.
+    func hasOlderForms(at level: Int) -> Bool {
+        migrations.values.joined().contains { $0.former.level > max(level, leastReaderLevel) }
+    }
+
     /// Returns entries in the form that their map has at a level, or at ``leastReaderLevel`` if that is higher. Entries that an older
     /// form cannot hold exactly keep their newer form.
     func downgrade(_ entries: MapEntries, to level: Int, noteLoss: (LockstepError) -> Void) throws -> MapEntries {

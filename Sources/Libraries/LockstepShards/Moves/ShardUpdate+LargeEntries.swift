@@ -64,8 +64,7 @@ extension ShardUpdate {
                 do {
                     return (level, try LargeEntry(firstIn: slots, of: maps, convertedBy: outgoing))
                 } catch {
-                    // The present form has passed the check, so the entry can travel at a higher level.
-                    log?.error("a large entry cannot travel until the upgrade is complete", because: "\(error)")
+                    log?.error("a large entry has passed its check, and now cannot be encoded", because: "\(error)")
                     return (level, nil)
                 }
             }

@@ -51,14 +51,18 @@ extension ShardUpdate {
     func checkMove(_ request: MoveCheck.Request) throws -> MoveCheck {
         try checkEarlyWork()
         var answer = MoveCheck(unchecked: request.slots.clamped(to: Slot.all))
-        if shard.moveWork.earlyCheck.hasBegun { return checkFirstSlot(of: request) ?? answer }
+        if request.checkers?.contains(system.incarnation) == false, !visit(KeyedMapVisit(.check)).isOfService {
+            answer.isDeclined = true
+            return answer
+        }
+        if shard.moveWork.earlyCheck.hasBegun { return checkFirstSlot(of: request) }
         var entriesLeft = Self.checkEntries
         var bytesLeft = shard.tuning.chunkBytes
         while !answer.unchecked.isEmpty, answer.obstacle == nil, entriesLeft > 0, bytesLeft > 0 {
             let chunk = firstChunk(of: answer.unchecked)
             guard let contents = chunk.contents else {
                 guard answer.unchecked == request.slots else { return answer }
-                return checkFirstSlot(of: request) ?? answer
+                return checkFirstSlot(of: request)
             }
             answer.obstacle = visit(KeyedMapVisit(.check, slots: [chunk.slots])).obstacle
             answer.unchecked.removeFirst(chunk.slots.count)
@@ -68,8 +72,8 @@ extension ShardUpdate {
         return answer
     }
 
-    /// Returns nil until the background check of a large slot has ended.
-    private func checkFirstSlot(of request: MoveCheck.Request) -> MoveCheck? {
+    /// Polls the background check of a large slot.
+    private func checkFirstSlot(of request: MoveCheck.Request) -> MoveCheck {
         let result = shard.moveWork.earlyCheck.poll(inline: shard.tuning.worksInline) {
             { [maps = captureMaps()] in
                 let work = maps.check(request.slots.prefix(1), within: request.spareBytes)
@@ -77,9 +81,11 @@ extension ShardUpdate {
                 return (request, MoveCheck(unchecked: rest, obstacle: work.obstacle, largest: work.largest))
             }
         }
-        guard let result else { return nil }
+        let pending = MoveCheck(unchecked: request.slots, checker: system.incarnation)
+        guard let result else { return pending }
         shard.moveWork.earlyCheck.discard()
-        return result.request == request ? result.answer : nil
+        let isOfRequest = result.request.attempt == request.attempt && result.request.slots == request.slots
+        return isOfRequest ? result.answer : pending
     }
 
     /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its
@@ -104,12 +110,15 @@ extension ShardUpdate {
         let check = shard.moveWork.check.poll(inline: inline) {
             // A poller that waited for the members would wait for itself.
             let members = inline ? nil : shard.memberMemory
-            return { [maps = captureMaps(), ownSpareBytes = system.spareMemoryBytes] in
+            let maps = captureMaps()
+            let hasOlderForms = shard.keyedMaps.hasOlderForms(at: system.context.level)
+            return { [outgoing, ownSpareBytes = system.spareMemoryBytes] in
+                func canConvert() -> Bool { !hasOlderForms || maps.canConvert(slots, by: outgoing) }
                 // Most slots need so little memory that no member has to be asked.
-                if maps.check(slots, within: 0).obstacle == nil { return (.passed, nil) }
+                if maps.check(slots, within: 0).obstacle == nil { return (canConvert() ? .passed : .failed, nil) }
                 let usableBytes = members?.waitForUsableBytes() ?? ownSpareBytes
                 let work = maps.check(slots, within: usableBytes)
-                guard work.obstacle == nil else { return (.failed, nil) }
+                guard work.obstacle == nil, canConvert() else { return (.failed, nil) }
                 guard let members, let largest = work.largest else { return (.passed, nil) }
                 let memory = members.reserve(largest.memoryBytes, of: usableBytes)
                 return (memory == nil ? .failed : .passed, memory)
@@ -137,5 +146,13 @@ extension CapturedMaps {
         var work = KeyedMapVisit(.check, slots: [slots])
         work.spareMemoryBytes = spareBytes
         return visit(work)
+    }
+
+    /// Returns true if each entry of some slots can be brought to the form in which it travels.
+    fileprivate func canConvert(_ slots: Range<Int>, by convert: ([MapEntries]) throws -> [MapEntries]) -> Bool {
+        var work = KeyedMapVisit(.copy, slots: [slots])
+        work.sizeLimit = .unlimited
+        // Whatever the error is, the slots stay with their shard.
+        return (try? convert(visit(work).copied)) != nil
     }
 }

@@ -78,12 +78,14 @@ struct MoveOrder: Codable, Sendable {
 
 /// A shard's answer to the question whether the entries of some slots can move.
 struct MoveCheck: Codable, Sendable {
-    struct Request: Codable, Sendable, Equatable {
+    struct Request: Codable, Sendable {
         /// A random number of the resize, so that it never gets the result of an earlier check.
         let attempt: UInt64
         let slots: Range<Int>
         /// The memory that the move of one entry may take.
         let spareBytes: Int
+        /// The incarnations that may run the user's decoders for these slots; nil for any member.
+        var checkers: [UInt64]?
     }
 
     /// An entry that cannot travel between shards.
@@ -110,6 +112,10 @@ struct MoveCheck: Codable, Sendable {
     var unchecked: Range<Int>
     var obstacle: Obstacle?
     var largest: MemoryNeed?
+    /// The incarnation of the member whose check goes on in the background.
+    var checker: UInt64?
+    /// True if the member has checked nothing, because it is not among the request's checkers.
+    var isDeclined: Bool?
 }
 
 /// A piece of a move. An empty part only asks whether the target answers.

@@ -8,7 +8,7 @@ package struct ShardTuning: Sendable {
     package var inlineBytes = 2 << 20
     /// The bytes after which an update checks no further entry. Further entries of the same slot are left to another thread.
     var chunkBytes: Int { inlineBytes / 8 }
-    /// The size of the pieces in which such an entry travels.
+    /// The size of the pieces in which an entry above ``inlineBytes`` travels.
     package var pieceBytes = 1 << 20
     /// True if no work is left to another thread, because the replicas are rebuilt too often to see its end.
     var worksInline = false

@@ -264,7 +264,7 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// The incarnation of this node.
-    var incarnation: UInt64 { registry.view.me.incarnation }
+    package var incarnation: UInt64 { registry.view.me.incarnation }
 
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
