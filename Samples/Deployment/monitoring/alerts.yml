@@ -97,7 +97,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full in four hours."
-          reason: A node with a full disk leaves, and the disks of replicas fill together. Half an hour outlasts a snapshot.
+          reason: Growth is refused before a disk is full, and the disks of replicas fill together. Half an hour outlasts a snapshot.
       - alert: LockstepMirrorLags
         expr: lockstep_mirror_lag_seconds > 10
         for: 2m

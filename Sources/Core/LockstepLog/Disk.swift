@@ -32,13 +32,13 @@ package protocol Disk: Sendable {
     /// True if other programs can delete or replace the files.
     var isExposed: Bool { get }
 
-    /// The room that is left on the disk; nil if it is unknown.
-    var freeBytes: Int? { get }
+    /// The size of the disk, and the room that is left on it; nil if they are unknown.
+    var space: (totalBytes: Int, freeBytes: Int)? { get }
 }
 
 extension Disk {
     package var isExposed: Bool { false }
-    package var freeBytes: Int? { nil }
+    package var space: (totalBytes: Int, freeBytes: Int)? { nil }
 
     /// Calls `body` with a closure that writes and syncs one block of a scratch file, as a commit does with the log.
     package func withTrialWrite<Value>(_ body: (_ write: () throws -> Void) throws -> Value) throws -> Value {

@@ -7,9 +7,12 @@ package struct LocalDisk: Disk {
     package var blockBytes: Int { BlockBuffer.alignment }
     package var isExposed: Bool { true }
 
-    package var freeBytes: Int? {
+    package var space: (totalBytes: Int, freeBytes: Int)? {
         var system = statvfs()
-        return statvfs(path, &system) == 0 ? Int(clamping: system.f_bavail &* system.f_frsize) : nil
+        // A file system without a limit reports no blocks.
+        guard statvfs(path, &system) == 0, system.f_blocks > 0 else { return nil }
+        func bytes(_ blocks: fsblkcnt_t) -> Int { min(Int(clamping: blocks &* system.f_frsize), .max / 4) }
+        return (bytes(system.f_blocks), bytes(system.f_bavail))
     }
 
     /// - Parameter path: Absolute, or relative to the present working directory.

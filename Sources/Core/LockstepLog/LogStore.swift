@@ -152,6 +152,9 @@ package final class LogStore: Sendable {
         }
     }
 
+    /// Lowers the memory of shared reads.
+    package func limitSharedReads(toBytes bytes: Int) { cache.bytesMax.min(bytes, ordering: .relaxed) }
+
     /// Frees the memory of shared reads, if no reader has used it since the last call.
     package func forgetIdleReads() { cache.forgetIfIdle() }
 
@@ -411,6 +414,23 @@ package final class LogStore: Sendable {
         }
     }
 
+    /// Returns true if ``removeGarbage(andSpares:)`` may free space. Any thread may call it.
+    package func hasGarbage(countingSpares: Bool) -> Bool {
+        state.withLock { state in
+            state.looseFiles.contains { state.pins[$0] == nil } || countingSpares && state.spares.count > 1
+        }
+    }
+
+    /// Deletes the files whose last reader has ended, and if asked to, all spare segments but one.
+    package func removeGarbage(andSpares removesSpares: Bool) throws(LogError) {
+        // Until then the other copy of the manifest may name those files.
+        guard openWriter.manifests.isWritten else { return }
+        try collectGarbage()
+        while removesSpares, let name = state.withLock({ $0.spares.count > 1 ? $0.spares.removeLast() : nil }) {
+            try disk.remove(name)
+        }
+    }
+
     /// Deletes the files that neither the manifest nor a pin needs. Some segments are kept as spares instead.
     private func collectGarbage() throws(LogError) {
         let mayHaveGarbage = state.withLock { state in
@@ -435,7 +455,7 @@ package final class LogStore: Sendable {
 
     /// True if the disk is known to lack the room for a full set of spares.
     private var isShortOfSpace: Bool {
-        guard let freeBytes = disk.freeBytes else { return false }
+        guard let freeBytes = disk.space?.freeBytes else { return false }
         return freeBytes < Self.sparesMax * segmentBytes
     }
 

@@ -6,11 +6,10 @@ struct SegmentCache: Sendable {
     let contents: Contents
     let pause: @Sendable () -> Void
 
-    /// The most memory that the cache adds to a start. Further segments are read by each group.
-    private static let bytesMax = 256 << 20
-
     /// The part of the cache that lives as long as the store.
     final class Contents: Sendable {
+        /// The most memory that the cache adds to a start. Further segments are read by each group.
+        let bytesMax = Atomic(256 << 20)
         fileprivate let state = Mutex(State())
 
         func forgetIfIdle() {
@@ -33,7 +32,9 @@ struct SegmentCache: Sendable {
         let segment = extent.segment
         let mustRead = contents.state.withLock { state in
             state.wasUsed = true
-            guard state.segments[segment] == nil, state.bytes < Self.bytesMax else { return false }
+            guard state.segments[segment] == nil, state.bytes < contents.bytesMax.load(ordering: .relaxed) else {
+                return false
+            }
             // The first reader reads the segment, and later readers wait for it below.
             return state.beingRead.insert(segment).inserted
         }

@@ -28,6 +28,7 @@ final class Server {
     /// The time until which `CLIENT PAUSE` holds the commands for keys; with `holdsReads` also those that only read.
     var pause: (end: NIODeadline, holdsReads: Bool)?
     var isPaused: Bool { pause.map { .now() < $0.end } ?? false }
+    let replyMemory: ReplyMemory
     private var bufferedBytes = 0
     private let bufferBytesMax: Int
     private var housekeeping: Task<Void, Never>?
@@ -38,6 +39,7 @@ final class Server {
         self.node = node
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
         bufferBytesMax = await configuration.bufferLimit(on: node)
+        replyMemory = ReplyMemory(of: node, memoryLimit: await node.memory.limit)
         await dispatcher.learnLayout()
     }
 
@@ -90,7 +92,7 @@ final class Server {
     }
 
     func accept(_ channel: any Channel) throws {
-        let connection = Connection(channel, of: configuration) { self.noteBuffered($0) }
+        let connection = Connection(channel, of: configuration, replyMemory) { self.noteBuffered($0) }
         try channel.pipeline.syncOperations.addHandler(connection)
         guard sessions.count < configuration.connectionsMax else {
             connection.reply.error(CommandError("max number of clients reached"))

@@ -25,6 +25,7 @@ public struct ResourceUse: Sendable {
         case region = "region_bytes"
         case memory = "memory_bytes"
         case disk = "disk_bytes"
+        case diskReserve = "disk_reserve_bytes"
         case unreadViews = "unread_views"
         case commandConnections = "command_connections"
         case monitoringConnections = "monitoring_connections"

@@ -71,26 +71,69 @@ public enum StateCollectionShape {
 }
 
 extension StateCollection {
+    /// A function that writes the element at an offset.
+    public typealias ElementWriter = (_ offset: Int, inout WireWriter) throws -> Void
+
+    /// Returns the element that has `offset` elements before it.
+    @inlinable
+    package func element(at offset: Int) -> Element { self[index(startIndex, offsetBy: offset)] }
+
+    /// Returns a writer that the compiler specializes for the caller's types. It is fastest for ascending offsets from 0 on.
+    @inlinable
+    public func makeElementWriter() -> ElementWriter {
+        var elements = makeIterator()
+        var nextOffset = 0
+        return { offset, writer in
+            guard offset == nextOffset, let next = elements.next() else {
+                return try Self.write(element(at: offset), to: &writer)
+            }
+            nextOffset += 1
+            try Self.write(next, to: &writer)
+        }
+    }
+
     /// Writes all elements. The elements of a set or a map are sorted by their bytes, like those of the standard types.
     @inlinable
     public func write(to writer: inout WireWriter) throws {
         guard !writer.unifiesNaN else { return try [UInt64(count), digest].write(to: &writer) }
-        var elements = makeIterator()
-        try write(to: &writer) { if let element = elements.next() { try Self.write(element, to: &$0) } }
+        try write(to: &writer, by: makeElementWriter())
     }
 
-    /// Writes all elements with a closure that the compiler has specialized for the caller's types.
+    /// Writes all elements, or leaves them to the ``DeferredCollections`` of a snapshot.
     @usableFromInline
-    func write(to writer: inout WireWriter, by writeNext: (inout WireWriter) throws -> Void) throws {
+    func write(to writer: inout WireWriter, by writeElement: @escaping ElementWriter) throws {
+        guard let deferred = DeferredCollections.current else {
+            _ = try write(to: &writer, within: .max, by: writeElement)
+            return
+        }
+        let start = writer.count
+        let number = deferred.count
+        if try write(to: &writer, within: DeferredCollections.longBytes, by: writeElement) { return }
+        writer.truncate(to: start)
+        deferred.add(DeferredCollection(self, writeElement, in: writer), as: number, to: &writer)
+    }
+
+    /// Returns false, and leaves the encoding incomplete, as soon as the elements exceed some bytes.
+    private func write(to writer: inout WireWriter, within bytesMax: Int, by writeElement: ElementWriter) throws -> Bool
+    {
         guard Self.shape.tag != .array else {
-            return try writer.writeContainer(.array, count: count) { writer in
-                for _ in 0..<count { try writer.writeCountedElement(writeNext) }
+            let start = writer.count
+            try writer.writeContainer(.array, count: count) { writer in
+                for offset in 0..<count {
+                    try writer.writeCountedElement { try writeElement(offset, &$0) }
+                    if writer.count - start > bytesMax { return }
+                }
             }
+            return writer.count - start <= bytesMax
         }
         // No encoded key is the beginning of another, so entries sort as their keys do.
         var sorter = try WireSorter(writer, count: count)
-        for _ in 0..<count { try sorter.add(key: { try $0.writeCountedElement(writeNext) }) }
+        for offset in 0..<count {
+            try sorter.add(key: { try $0.writeCountedElement { try writeElement(offset, &$0) } })
+            if sorter.byteCount > bytesMax { return false }
+        }
         try sorter.append(to: &writer, as: Self.shape.tag, type: Self.self)
+        return true
     }
 
     /// Reads a collection of this type's shape.
@@ -105,7 +148,11 @@ extension StateCollection {
         switch (try reader.readPresentHead(), Self.shape) {
         case (.array(let count), .array), (.set(let count), .set), (.map(let count), .map):
             try reader.readContents { reader in
-                for _ in 0..<count { try addNew(from: &reader, with: addNext) }
+                var unconsumed = reader.offset
+                for _ in 0..<count {
+                    try addNew(from: &reader, with: addNext)
+                    reader.consume(from: &unconsumed)
+                }
             }
         case (.bytes(let count), .array): for byte in try reader.readRaw(count) { try add(byte: byte) }
         case (let head, let shape):

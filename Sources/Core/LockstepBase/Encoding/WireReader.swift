@@ -15,6 +15,8 @@ public struct WireReader: @unchecked Sendable {
     @usableFromInline var depth = 0
     /// The number of `init(from:)` calls around the value that is read next.
     @usableFromInline var calls = 0
+    /// True if the memory is that of ``ConsumableBytes``.
+    @usableFromInline var consumesInput = false
 
     /// Makes a reader of memory that must outlive it.
     @inlinable @inline(__always)

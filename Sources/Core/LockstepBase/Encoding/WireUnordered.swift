@@ -31,7 +31,7 @@ extension Set: WireReadable where Element: Decodable {
         var order = WireOrder()
         for _ in 0..<count {
             let start = reader.offset
-            let isNew = insert(try elements.read(from: &reader)).inserted
+            let isNew = insert(try reader.keepingInput { try elements.read(from: &$0) }).inserted
             try order.check(start..<reader.offset, in: reader.buffer)
             guard isNew else { throw WireError.unordered(offset: start) }
         }
@@ -69,7 +69,7 @@ extension Dictionary: WireReadable where Key: Decodable, Value: Decodable {
         var order = WireOrder()
         for _ in 0..<count {
             let start = reader.offset
-            let key = try keys.read(from: &reader)
+            let key = try reader.keepingInput { try keys.read(from: &$0) }
             try order.check(start..<reader.offset, in: reader.buffer)
             // Keys with different bytes can be equal all the same, such as the two forms of "é".
             guard updateValue(try values.read(from: &reader), forKey: key) == nil else {
@@ -95,6 +95,9 @@ package struct WireSorter: ~Copyable {
         self.init(outer)
         try writer.spend(count)
     }
+
+    /// The size of the members so far.
+    var byteCount: Int { writer.count }
 
     /// Adds a member; only its key decides where it goes.
     package mutating func add(

@@ -42,8 +42,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// back. It keeps fewer if they exceed 16 MiB.
     public var changesKept = 1024
 
-    /// The updates that this node accepts even at ``NodeConfiguration/memoryLimitBytes``, because they free memory. The names
-    /// have no argument labels: `["remove", "clear"]`.
+    /// The updates that this node accepts even at ``NodeConfiguration/memoryLimitBytes``, or while a disk is nearly full,
+    /// because they remove state. The names have no argument labels: `["remove", "clear"]`.
     public var allowedAtMemoryLimit: Set<String> = []
 
     /// The choice of whether the group's state outlives its processes; the same at all members.

@@ -10,7 +10,8 @@ package struct ExclusionHistory: Sendable {
             switch self {
             case .died: "a member is excluded, because its process has ended"
             case .silent: "a member is excluded, because it was not heard"
-            case .slow: "a member is demoted, because it has delayed the others: see docs/operating/slow-members.md"
+            case .slow:
+                "a member is demoted, because it has delayed the others or its disk is nearly full: see docs/operating/slow-members.md"
             }
         }
     }

@@ -18,7 +18,7 @@ extension LockstepError {
             self.init(
                 .excluded,
                 """
-                This node was demoted, because it delayed the other members, which have gone on to view \(view) without it. Check \
+                This node was demoted, because it delayed the other members or its disk was nearly full. The members have gone on to view \(view) without it. Check \
                 its disk, its network and its processor limit. \(Self.howToComeBack)
                 """
             )

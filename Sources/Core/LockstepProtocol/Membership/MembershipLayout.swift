@@ -53,9 +53,11 @@ package struct MembershipLayout: Hashable, Sendable {
     var demotable: Int { timeout + 24 }
     /// 1 while this node is in a long step: ``MembershipMachine/noteBusy(_:)``.
     var busy: Int { timeout + 32 }
+    /// This node's ``DiskPressure``.
+    var diskPressure: Int { timeout + 40 }
 
     /// The range that a heartbeat changes.
-    package var pulse: Range<Int> { start..<busy + 8 }
+    package var pulse: Range<Int> { start..<diskPressure + 8 }
 
     var record: CheckedBlock {
         CheckedBlock(start: pulse.upperBound, capacity: 3 + (MemberRecord.infoMax + 7) / 8)

@@ -14,6 +14,7 @@ struct MembershipRow {
     var wallClock: UInt64 { mirror.loadAcquiring(layout.wallClock) }
     var timeout: Int64 { Int64(clamping: mirror.loadAcquiring(layout.timeout)) }
     var isBusy: Bool { mirror.loadAcquiring(layout.busy) == 1 }
+    var diskPressure: DiskPressure { DiskPressure(rawValue: mirror.loadAcquiring(layout.diskPressure)) ?? .normal }
     func echo(of peer: Peer) -> Echo { Echo(word: mirror.loadAcquiring(layout.echo(of: peer))) }
 
     var complaints: Complaints {

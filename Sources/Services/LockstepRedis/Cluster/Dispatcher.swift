@@ -139,9 +139,9 @@ final class Dispatcher {
                 let bytes = Self.size(of: request)
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
-                return try await update(of: 1) { [runner] isAtLimit in
+                return try await update(of: 1) { [runner] refusal in
                     try await withdrawing(for: [caller]) {
-                        try await runner.run(request, with: keys, isAtMemoryLimit: isAtLimit)
+                        try await runner.run(request, with: keys, after: refusal)
                     }
                 }[0]
             case .keys(let keys):
@@ -158,9 +158,9 @@ final class Dispatcher {
         // One batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
             [unowned self] requests, callers in
-            try await update(of: requests.count) { isAtLimit in
+            try await update(of: requests.count) { refusal in
                 // The wait for the result must outlast a cancellation, because the other callers need it.
-                try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }
+                try await withdrawing(for: callers) { try await shard.begin(requests, after: refusal) }
                     .value
             }
         }
@@ -175,8 +175,8 @@ final class Dispatcher {
         return opened
     }
 
-    /// Makes an update. If the node is at its memory limit, makes the update again in the form that refuses only growth.
-    private func update(of requestCount: Int, _ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response])
+    /// Makes an update. If the node lacks memory or disk space, makes the update again in the form that refuses only growth.
+    private func update(of requestCount: Int, _ call: @RedisLoop (_ refusal: LockstepError?) async throws -> [Response])
         async throws
         -> [Response]
     {
@@ -185,9 +185,9 @@ final class Dispatcher {
         defer { writerCount -= requestCount }
         return try await runner.withPreparedShards {
             do {
-                return try await call(false)
+                return try await call(nil)
             } catch let error as LockstepError where error.code == .overloaded {
-                return try await call(true)
+                return try await call(error)
             }
         }
     }

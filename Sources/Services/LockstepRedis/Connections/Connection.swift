@@ -21,6 +21,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private static let finishTimeout = TimeAmount.seconds(60)
     /// The largest buffer for replies that is kept for the next command. An idle connection must take little memory.
     private static let keptReplyBytesMax = 1 << 14
+    /// The size of the buffers of a long reply. Each buffer is freed when it is sent.
+    private static let pieceBytes = 256 << 10
     /// The connections that wait in ``flushSoon()``.
     private static var unflushed: Deque<Connection> = []
 
@@ -40,10 +42,15 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     var onEnd: (() -> Void)?
     /// Called when ``nextInput()`` may have another result than ``Input/nothingYet``.
     @exclusivity(unchecked) var onInput: (() -> Void)?
-    @exclusivity(unchecked) private(set) var unsentBytes = 0
+    @exclusivity(unchecked) private(set) var unsentBytes = 0 {
+        didSet { replyMemory.noteUnsent(unsentBytes - oldValue, of: self) }
+    }
+    /// True while a read waits for memory, which this client may free only after it has sent its whole pipeline.
+    var readsAllInput = false { didSet { resumeReading() } }
     @exclusivity(unchecked) private(set) var bufferedBytes = 0
 
     private let noteBuffered: (_ change: Int) -> Void
+    private let replyMemory: ReplyMemory
     private let progress = Signal()
     private let socket: PlainSocket?
     @exclusivity(unchecked) private var input = ByteBuffer()
@@ -58,8 +65,12 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private var hasEndedLate = false
     private var postponedRead: ChannelHandlerContext?
 
-    init(_ channel: any Channel, of port: PortConfiguration, noteBuffered: @escaping (_ change: Int) -> Void) {
+    init(
+        _ channel: any Channel, of port: PortConfiguration, _ replyMemory: ReplyMemory,
+        noteBuffered: @escaping (_ change: Int) -> Void
+    ) {
         self.channel = channel
+        self.replyMemory = replyMemory
         socket = PlainSocket(channel, of: port)
         self.noteBuffered = noteBuffered
     }
@@ -162,13 +173,16 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Sends bytes ahead of ``reply``.
     func send(_ bytes: [UInt8]) {
         guard !bytes.isEmpty, !isClosed else { return }
-        let rest = bytes.dropFirst(unsentBytes == 0 ? socket?.write(bytes) ?? 0 : 0)
-        let count = rest.count
-        guard count > 0 else { return }
-        unsentBytes += count
-        channel.writeAndFlush(channel.allocator.buffer(bytes: rest)).whenComplete { _ in
-            RedisLoop.assumeIsolated { self.noteSent(count) }
+        let sent = unsentBytes == 0 ? socket?.write(bytes) ?? 0 : 0
+        guard sent < bytes.count else { return }
+        unsentBytes += bytes.count - sent
+        for start in stride(from: sent, to: bytes.count, by: Self.pieceBytes) {
+            let piece = bytes[start...].prefix(Self.pieceBytes)
+            channel.write(channel.allocator.buffer(bytes: piece)).whenComplete { [count = piece.count] _ in
+                RedisLoop.assumeIsolated { self.noteSent(count) }
+            }
         }
+        channel.flush()
         account()
     }
 
@@ -231,7 +245,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         // A client may read no reply until it has sent its whole pipeline.
         if isStopping { return true }
         return !hasEnded
-            && (needsInput || input.readableBytes < Self.inputBytesMax || unsentBytes >= Self.outputBytesMax)
+            && (needsInput || readsAllInput || input.readableBytes < Self.inputBytesMax
+                || unsentBytes >= Self.outputBytesMax)
     }
 
     private func resumeReading() { if wantsInput { postponedRead.take()?.read() } }

@@ -1,5 +1,6 @@
 import Lockstep
 import LockstepStore
+import NIOCore
 
 // The usual commands, which need no task. A read is answered at once, and a write when its batch has run.
 extension Session {
@@ -27,8 +28,15 @@ extension Session {
         if count > 0 { lastCommand = Self.get }
     }
 
-    /// Answers a read, and those that follow it, from this node's replicas. Returns false if the first read needs a query.
-    func answerReads(beginningWith command: Command, _ words: [ByteString]) -> Bool {
+    /// The fate of the first of some reads.
+    enum ReadOutcome {
+        case answered, needsQuery
+        /// The read is the next command again, and the session's next turn is arranged.
+        case waitsForMemory
+    }
+
+    /// Answers a read, and those that follow it, from this node's replicas.
+    func answerReads(beginningWith command: Command, _ words: [ByteString]) -> ReadOutcome {
         reads.append((command, words))
         defer { reads.removeAll(keepingCapacity: true) }
         while reads.count < Self.readsMax, let next = connection.availableCommand() {
@@ -39,10 +47,25 @@ extension Session {
             }
             reads.append((command, next))
         }
-        let count = server.dispatcher.reader.answer(reads, in: database, to: &connection.reply)
+        let reader = server.dispatcher.reader
+        let memory = server.replyMemory
+        let bytesMax = memory.localBytesMax
+        let deadline = memoryDeadline.take() ?? .distantFuture
+        let count = reader.answer(
+            reads, in: database, to: &connection.reply, bytesMax: bytesMax,
+            canWait: memory.isWorthWaiting && .now() < deadline)
         noteAnswered(count)
         if count < reads.count { connection.putBack(reads[max(1, count)...].map(\.words)) }
-        return count > 0
+        guard count == 0, reader.hasLackedMemory, let bytesMax else { return count > 0 ? .answered : .needsQuery }
+        connection.putBack(CollectionOfOne(words))
+        connection.flush()
+        connection.readsAllInput = true
+        memoryDeadline = min(deadline, .now() + ReplyMemory.waitMax)
+        memory.wait(forMoreThan: bytesMax, until: memoryDeadline ?? deadline) { [self] in
+            connection.readsAllInput = false
+            beginTurn()
+        }
+        return .waitsForMemory
     }
 
     /// Sends a pipeline of writes, and lets the session go on after the response. Returns false if the pipeline needs a task.

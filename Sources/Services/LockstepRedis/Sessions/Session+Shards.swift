@@ -7,7 +7,9 @@ import NIOCore
 // in different shards.
 extension Session {
     func request(_ commands: [[ByteString]]) -> Request {
-        Request(commands, database: database, usesRESP3: reply.usesRESP3)
+        var request = Request(commands, database: database, usesRESP3: reply.usesRESP3)
+        if let bytes = server.replyMemory.remoteBytesMax, bytes < Reply.bytesMax { request.readBytesMax = bytes }
+        return request
     }
 
     func runInShards(_ command: Command, _ words: [ByteString]) async throws {

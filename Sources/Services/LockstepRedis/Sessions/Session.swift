@@ -60,6 +60,8 @@ final class Session {
     var hasRepliesOff = false { didSet { mute(hasRepliesOff) } }
     /// The commands of the running read. The array only keeps its memory between two reads.
     @exclusivity(unchecked) var reads: [(command: Command, words: [ByteString])] = []
+    /// The time until which the next read waits for the memory of its reply; nil if it has not waited yet.
+    @exclusivity(unchecked) var memoryDeadline: NIODeadline?
     @exclusivity(unchecked) private var activity = Activity.idle
     @exclusivity(unchecked) private var turnEnd = NIODeadline.distantPast
     private var loginAlarm: Scheduled<Void>?
@@ -119,7 +121,11 @@ final class Session {
             // A malformed command gets its error in the task.
             guard isInUsualMode, let command = try? table.command(of: words) else { return .command(words) }
             lastCommand = command
-            if command.isPlainRead, answerReads(beginningWith: command, words) { continue }
+            switch command.isPlainRead ? answerReads(beginningWith: command, words) : .needsQuery {
+            case .answered: continue
+            case .waitsForMemory: return nil
+            case .needsQuery: break
+            }
             guard let pipeline = Pipeline(beginningWith: words, of: self) else { return .command(words) }
             activity = .running
             return beginWrites(pipeline) ? nil : .pipeline(pipeline, nil)

@@ -27,6 +27,13 @@ package struct CommandError: Error, Equatable {
     static let notPositive = CommandError("value is out of range, must be positive")
     static let noSuchKey = CommandError("no such key")
     static let wrongType = CommandError(code: "WRONGTYPE", "Operation against a key holding the wrong kind of value")
+    static func noMemoryForReply(above bytes: Int) -> CommandError {
+        limit(
+            code: "OOM", "This node has no memory for a reply of more than \(bytes) bytes. Ask for the data in parts.")
+    }
+
+    static let diskNearlyFull = limit(
+        code: "OOM", "command not allowed while a disk is nearly full. Delete data, or make room.")
     static let outOfMemory = limit(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
     static let stringTooLong = limit("string exceeds maximum allowed size (proto-max-bulk-len)")
     static let replyTooLong = limit(

@@ -15,10 +15,13 @@ package struct CommandRunner: Sendable {
         package func takeSnapshot() async throws { try await handle.group.takeSnapshot(whole: true) }
 
         /// Sends requests as one update, and returns as soon as the update has its place. Until then, cancelling the task withdraws it.
-        package nonisolated(nonsending) func begin(_ requests: [Request], isAtMemoryLimit: Bool) async throws -> Call<
-            [Response]
-        > {
-            try await isAtMemoryLimit ? handle.pipeline.free(requests) : handle.pipeline.run(requests)
+        package nonisolated(nonsending) func begin(_ requests: [Request], after refusal: LockstepError?) async throws
+            -> Call<
+                [Response]
+            >
+        {
+            guard let refusal else { return try await handle.pipeline.run(requests) }
+            return try await handle.pipeline.free(requests.map { $0.withoutGrowth(after: refusal) })
         }
 
         /// Runs requests as one linearizable query.
@@ -49,14 +52,16 @@ package struct CommandRunner: Sendable {
     }
 
     /// Runs a request in one shard that has, or borrows, the keys at all positions.
-    package nonisolated(nonsending) func run(_ request: Request, with keys: [KeyPosition], isAtMemoryLimit: Bool)
+    package nonisolated(nonsending) func run(
+        _ request: Request, with keys: [KeyPosition], after refusal: LockstepError?
+    )
         async throws -> [Response]
     {
-        try await isAtMemoryLimit
-            ? namespace.shards.free([request], with: keys) : namespace.shards.run([request], with: keys)
+        guard let refusal else { return try await namespace.shards.run([request], with: keys) }
+        return try await namespace.shards.free([request.withoutGrowth(after: refusal)], with: keys)
     }
 
-    /// Runs a request as ``run(_:with:isAtMemoryLimit:)`` does, but as a query.
+    /// Runs a request as ``run(_:with:after:)`` does, but as a query.
     package nonisolated(nonsending) func read(
         _ request: Request, with keys: [KeyPosition], within timeout: Duration? = nil
     ) async throws -> [Response] {

@@ -49,7 +49,7 @@ extension Interpreter {
 
     fileprivate func manageGroup() throws {
         let action = try arguments.next().uppercased
-        if isAtMemoryLimit, !isNested, action.starts(with: "CREATE".utf8) { throw CommandError.outOfMemory }
+        if isAtMemoryLimit, !isNested, action.starts(with: "CREATE".utf8) { throw request.growthError }
         let key = try arguments.next()
         let name = try arguments.next()
         let operand = arguments.isEmpty ? "" : try arguments.next()

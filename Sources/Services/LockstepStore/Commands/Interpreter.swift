@@ -39,6 +39,9 @@ final class Interpreter {
     @exclusivity(unchecked) var isInScript = false
     /// The level of the shard's group. ``StoreShard`` says what each level has changed.
     @exclusivity(unchecked) var level = 1
+    /// The ``Request/readBytesMax`` of the running commands, and whether a reply has exceeded that size.
+    @exclusivity(unchecked) var readBytesMax: Int?
+    @exclusivity(unchecked) var hasLackedMemory = false
     let lua: LuaSandbox
 
     init() throws(StoreError) { lua = try LuaSandbox() }
@@ -85,6 +88,7 @@ final class Interpreter {
         reply.bytes.reserveCapacity(128)
         response = Response()
         self.request = request
+        readBytesMax = request.readBytesMax.map { min(max($0, 0), Reply.bytesMax) }
     }
 
     /// Returns the response to the request that has begun last.
@@ -136,7 +140,7 @@ final class Interpreter {
     /// Returns the end of each reply; nil if the transaction has not run.
     private func runTransaction(_ commands: [[ByteString]], watching watched: [WatchedKey]) throws -> [Int]? {
         if isAtMemoryLimit, commands.contains(where: { command(of: $0)?.flags.contains(.grow) == true }) {
-            reply.error(.discarded(because: .outOfMemory))
+            reply.error(.discarded(because: request.growthError))
             return nil
         }
         for key in watched {
@@ -208,12 +212,12 @@ final class Interpreter {
         do {
             try check(command)
             if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }
-            if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw CommandError.outOfMemory }
+            if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw request.growthError }
             let work = try keys.work + expectedWork(of: command, words)
             guard work < Self.workMax else { throw CommandError.tooMuchWork }
             keys.work = work
             arguments = Arguments(words)
-            try command.run(self)
+            try runWithinMemory(command)
             // A script pays for the replies of its commands as it reads them.
             if !isInScript { keys.work += reply.isTruncated ? Reply.bytesMax : reply.bytes.count - start }
             if reply.isTruncated { throw CommandError.replyTooLong }
@@ -225,6 +229,19 @@ final class Interpreter {
             }
             reply.error(error)
         }
+    }
+
+    /// Runs a command, and throws if the node has no memory for its reply. The reply of a write is never refused, because it may have the only copy of a value.
+    private func runWithinMemory(_ command: Command) throws {
+        guard let readBytesMax, !isInScript, command.isPlainRead else { return try command.run(self) }
+        // The replies of a transaction are sent together.
+        reply.limit = min(Reply.bytesMax, readBytesMax + (isNested ? 0 : reply.bytes.count))
+        defer { reply.limit = Reply.bytesMax }
+        try command.run(self)
+        guard reply.isTruncated, reply.limit < Reply.bytesMax else { return }
+        keys.work += readBytesMax
+        hasLackedMemory = true
+        throw CommandError.noMemoryForReply(above: readBytesMax)
     }
 
     /// Returns the work of a command that follows from the sizes of its values.

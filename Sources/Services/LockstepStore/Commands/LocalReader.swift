@@ -49,9 +49,16 @@ package final class LocalReader {
     package func finish() { shards.finish() }
 
     /// Answers the first of some commands, all of which must be ``Command/isPlainRead``, and returns their number.
+    ///
+    /// - Parameters:
+    ///   - bytesMax: The size of the longest reply for which the node has memory.
+    ///   - canWait: True if a command with a longer reply stays unanswered, and false if it gets an error.
     package func answer(
-        _ commands: [(command: Command, words: [ByteString])], in database: Int, to reply: inout Reply
+        _ commands: [(command: Command, words: [ByteString])], in database: Int, to reply: inout Reply,
+        bytesMax: Int? = nil, canWait: Bool = false
     ) -> Int {
+        interpreter.readBytesMax = bytesMax
+        interpreter.hasLackedMemory = false
         let keys = interpreter.keys
         guard let fetched = keys.fetched else { return 0 }
         defer {
@@ -75,13 +82,20 @@ package final class LocalReader {
         }
         for index in ends.indices {
             fetched.show((index == 0 ? 0 : ends[index - 1])..<ends[index])
+            let start = interpreter.reply.bytes.count
             // The only error says that the command has to run as an update, because its key has expired.
             guard keys.work < Self.usualWork,
                 (try? interpreter.run(commands[index].command, commands[index].words)) != nil
             else { return index }
+            guard hasLackedMemory, canWait else { continue }
+            interpreter.reply.truncate(to: start)
+            return index
         }
         return ends.count
     }
+
+    /// True if the last ``answer(_:in:to:bytesMax:canWait:)`` has met a reply that was too long.
+    package var hasLackedMemory: Bool { interpreter.hasLackedMemory }
 
     private var time: Timestamp { max(shards.time, .present) }
 

@@ -1,11 +1,13 @@
 /// Writes replies in the Redis protocol, RESP2 or RESP3.
 package struct Reply: Sendable {
     /// The most bytes of the replies to one request.
-    static let bytesMax = 200 << 20
+    package static let bytesMax = 200 << 20
 
     package var bytes: [UInt8] = []
     package var usesRESP3: Bool
-    /// True if strings were left out at ``bytesMax``.
+    /// The size at which the reply of the running command is cut off.
+    var limit = Reply.bytesMax
+    /// True if strings were left out at ``limit``.
     private(set) var isTruncated = false
 
     package init(usesRESP3: Bool = false) { self.usesRESP3 = usesRESP3 }
@@ -78,8 +80,11 @@ package struct Reply: Sendable {
     }
 
     mutating func string(bytes string: UnsafeRawBufferPointer) {
-        guard bytes.count + string.count <= Self.bytesMax else { return isTruncated = true }
+        guard bytes.count + string.count <= limit else { return isTruncated = true }
         line("$", string.count)
+        // Otherwise the end of the line would double the memory of a long string.
+        let end = bytes.count + string.count + 2
+        if end > bytes.capacity { bytes.reserveCapacity(max(end, 2 * bytes.capacity)) }
         bytes.append(contentsOf: string)
         endLine()
     }

@@ -18,11 +18,34 @@ package struct Request: Codable, Sendable {
     package var publisher: Publisher?
     /// The number of times that the shards have sent the request back although it has named its keys.
     package var conflicts: Int?
+    /// The most bytes of a read's reply for which the client's node has memory; nil for ``Reply/bytesMax``.
+    package var readBytesMax: Int?
+    /// True if growth is refused because of a disk, and not because of the memory limit.
+    var lacksDisk: Bool?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
         self.commands = CommandList(commands)
         self.database = database
         self.usesRESP3 = usesRESP3
+    }
+
+    /// The reply to a command that would let the data grow while growth is refused.
+    var growthError: CommandError { lacksDisk == true ? .diskNearlyFull : .outOfMemory }
+
+    /// Returns the request for the update that refuses growth. The values of the refused commands are left out, because the log would keep them.
+    func withoutGrowth(after refusal: LockstepError) -> Request {
+        var table = Interpreter.table
+        var request = self
+        request.lacksDisk = refusal.isDiskNearlyFull ? true : nil
+        request.commands = CommandList(
+            commands.map { words in
+                // A malformed command gets its own error.
+                guard let command = try? table.command(of: words), command.flags.contains(.grow),
+                    let key = command.keys(in: words).first
+                else { return words }
+                return ["set", key, ""]
+            })
+        return request
     }
 }
 

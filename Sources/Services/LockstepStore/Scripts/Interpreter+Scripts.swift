@@ -179,7 +179,7 @@ extension Interpreter {
                 if !mayWrite, command.flags.contains(.write) {
                     throw CommandError("Write commands are not allowed from read-only scripts.")
                 }
-                if !mayGrow, command.flags.contains(.grow) { throw CommandError.outOfMemory }
+                if !mayGrow, command.flags.contains(.grow) { throw self.request.growthError }
                 if command.flags.contains(.allKeys) || command.name == "scan" { keys.work += 1000 }
                 if !local.containsAll { try command.keys(in: words).forEach(checkLocal) }
             }

@@ -24,6 +24,9 @@ extension Interpreter {
             var report = run(part, in: slot, header)
             bytes = report.replies.reduce(bytes) { $0 + $1.count }
             if bytes > bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
+            if header.reading != nil, let readBytesMax, bytes > readBytesMax {
+                report = .init(limit: CommandError.noMemoryForReply(above: readBytesMax).text)
+            }
             if reports.count == parts.count - 1 {
                 if keys.wasTimeRead { keys.firstDue = min(keys.firstDue, header.startExpiry) }
                 report.time = max(shardTime, keys.time).milliseconds

@@ -30,7 +30,7 @@ final class SplitDecision {
         interpreter.keys.work = 0
         interpreter.response.count = rule.count
         do {
-            if rule.isOutOfMemory { throw CommandError.outOfMemory }
+            if rule.isOutOfMemory { throw header.request.growthError }
             for (_, report) in reports {
                 if let text = report.limit { throw CommandError(text: text) }
                 if report.needsUpdate == true { throw Keyspace.NeedsUpdate() }

@@ -51,7 +51,11 @@ extension GroupRegistry {
                 if options.savesEvidence { replica.evidence = EvidenceFile(of: group, configuration) }
                 return replica
             }
-            if let log { channel.past.withLock { $0 = PastReplicas(log, replayedActor(of: channel, make)) } }
+            if let log {
+                let past = PastReplicas(
+                    log, replayedActor(of: channel, make), memoryLimitBytes: memoryLimitBytes.load(ordering: .relaxed))
+                channel.past.withLock { $0 = past }
+            }
             try await open(channel, thread, log, replica)
         }
         return channel

@@ -1,5 +1,6 @@
 import CLockstep
 import LockstepFabric
+import LockstepLog
 import Logging
 import Synchronization
 
@@ -28,6 +29,8 @@ final class MemoryWatch: Sendable {
 
     /// Samples until ``stop()``, on a thread: the tasks that fill the memory may occupy all of Swift's pool.
     func start() throws(LockstepError) {
+        registry.memoryLimitBytes.store(limitBytes, ordering: .relaxed)
+        registry.pollers.log?.store.limitSharedReads(toBytes: limitBytes / 16)
         do {
             _ = try BlockingThread(name: "lockstep-memory") { self.run() }
         } catch {
@@ -86,6 +89,6 @@ final class MemoryWatch: Sendable {
             an update of `allowedAtMemoryLimit`, or restart the node with a higher `memoryLimitBytes`. If you have removed \
             state already, a restart frees the gaps that it has left.
             """)
-        registry.refuseGrowth(because: isAtLimit ? refusal : nil)
+        registry.refuseGrowth { $0.memory = isAtLimit ? refusal : nil }
     }
 }

@@ -195,6 +195,9 @@ public final class Node: Sendable {
     /// after it: a value below ``NodeConfiguration/failureTimeout`` is no sign of trouble.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
+    /// The bytes by which the process was below its memory limit at the last sample; `.max` without a limit.
+    package var spareMemoryBytes: Int { lifecycle.incarnation.registry.spareMemoryBytes.load(ordering: .relaxed) }
+
     /// A value that a library keeps with this node until the node leaves: one of each type, made when it is first asked
     /// for.
     ///

@@ -73,7 +73,9 @@ package final class Probation: Sendable {
             return .admitted
         case .quarantine(let reason, let seconds):
             try await sleep(for: pollInterval)
-            let cause = reason == .slow ? "it delayed the other members" : "it was silent twice within a minute"
+            let cause =
+                reason == .slow
+                ? "it delayed the other members or its disk was nearly full" : "it was silent twice within a minute"
             return .keptOut(
                 "This node is in quarantine for \(seconds) more seconds, because \(cause). It returns at once if the quorum needs it."
             )
@@ -87,18 +89,18 @@ package final class Probation: Sendable {
                 try await sleep(for: pollInterval)
                 return .unknown
             }
-            await awaitTrial(among: hosts, margin: margin)
+            await awaitTrial(of: name, among: hosts, margin: margin)
             return state.withLock(\.result)
         }
     }
 
     /// Starts a trial unless one runs, and waits for it briefly. A trial that hangs must not delay a pardon.
-    private func awaitTrial(among members: [UInt64], margin: Int64) async {
+    private func awaitTrial(of name: String, among members: [UInt64], margin: Int64) async {
         let ended = PendingReply(onCancel: .ends)
         let isRunning = state.withLock { exchange(&$0.trial, with: ended) != nil }
         if !isRunning {
             Task {
-                let result = await runTrial(among: members, margin: margin)
+                let result = await runTrial(of: name, among: members, margin: margin)
                 state.withLock { $0.result = result }
                 guard result != .admitted else { return state.withLock { $0.trial }?.succeed(()) ?? () }
                 await sleepUnlessCancelled(for: trialTime * 4)
@@ -109,7 +111,7 @@ package final class Probation: Sendable {
         try? await ended.value(as: Void.self, within: pollInterval, or: "") {}
     }
 
-    private func runTrial(among members: [UInt64], margin: Int64) async -> Standing {
+    private func runTrial(of name: String, among members: [UInt64], margin: Int64) async -> Standing {
         let alarm = Task {
             try await sleep(for: answerTimeout * 3)
             state.withLock { $0.result = .keptOut("This node is on probation, and a sync hangs. Check its disk.") }
@@ -122,6 +124,7 @@ package final class Probation: Sendable {
             // The node would fail at its first write, and each of its starts would stop the groups for some view changes.
             return .keptOut("This node is on probation, and a write to its disk has failed: \(error)")
         }
+        if let refusal = await checkSpace(of: name, among: members) { return refusal }
         let slowest = max(own.sync ?? 0, own.echo ?? 0)
         guard slowest > margin else { return .admitted }
         let theirs = await forEach(members) { member -> NodeSpeed? in
@@ -149,6 +152,22 @@ package final class Probation: Sendable {
     }
 
     // MARK: - Trials
+
+    /// Returns nil unless this node was demoted, and has no room for the state of the members.
+    private func checkSpace(of name: String, among members: [UInt64]) async -> Standing? {
+        guard let log = pollers.log, log.store.disk.isExposed else { return nil }
+        // A disk that does not answer has just passed its syncs, and its log will report a failure.
+        guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk() }), budget.isTight else {
+            return nil
+        }
+        let answer = await ask(.askSpace(name: name), of: members, within: answerTimeout)
+        guard case .space(let stateBytes?, let isTight)? = answer else { return answer == nil ? .unknown : nil }
+        let lack = budget.lack(toReceive: stateBytes, mustStayRoomy: !isTight)
+        guard lack > 0 else { return nil }
+        return .keptOut(
+            "This node is on probation: its disk lacks \(lack >> 20 + 1) MiB for the state of the members. Make room on that disk, or delete data."
+        )
+    }
 
     /// Times the syncs and the echoes. Throws the error of a disk that fails, as when it is full.
     private func measure(to members: [UInt64]) async throws -> NodeSpeed {
@@ -244,7 +263,13 @@ package final class Probation: Sendable {
             }
         case .askSpeed:
             pollers.first.run { [self] loop in tellSpeed(to: node, as: message.number, in: loop.view) }
-        case .terms, .speed, .echo:
+        case .askSpace(let name):
+            let budget = pollers.log?.diskWatch.budget
+            let wasDemoted = pollers.quarantines.contains { $0.node == name }
+            send(
+                .space(stateBytes: wasDemoted ? budget?.reserve : nil, isTight: budget?.isTight == true),
+                as: message.number, to: node)
+        case .terms, .speed, .space, .echo:
             state.withLock { $0.questions[message.number] }?.succeed(message.body)
         }
     }

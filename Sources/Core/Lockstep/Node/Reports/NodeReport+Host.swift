@@ -21,6 +21,7 @@ extension NodeReport {
         disk = DiskReport(
             path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts,
             spareBytes: log.store.spareBytes)
+        if let budget = log.diskWatch.budget { add([budget.use]) }
         for index in groups.indices {
             let name = groups[index].name
             groups[index].log = histories[name].map { history in
@@ -43,12 +44,9 @@ final class DiskSpace: Sendable {
         // The only errors are the timeout and a cancellation.
         let uses = try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") {
             BlockingThread.run(named: "lockstep-disk") { [self] in
-                var system = statvfs()
-                let isKnown = statvfs(path, &system) == 0
-                let size = Int(clamping: system.f_blocks &* system.f_frsize)
-                let free = Int(clamping: system.f_bavail &* system.f_frsize)
+                let space = LocalDisk(path).space
                 isReading.store(false, ordering: .relaxed)
-                reply.succeed(isKnown ? [ResourceUse(.disk, size - free, of: size)] : [])
+                reply.succeed(space.map { [ResourceUse(.disk, $0.totalBytes - $0.freeBytes, of: $0.totalBytes)] } ?? [])
             }
         }
         return uses ?? []

@@ -208,7 +208,10 @@ struct Diagnosis {
         case .ring, .transferChunks: return
         // A history or a pool is full in a healthy node.
         case .keptChanges, .keptChangeBytes, .keptOutcomes, .keptReplicas, .keptBuffers: return
-        case .disk: advice = "Free some space, or keep fewer snapshots: a node whose disk is full leaves."
+        case .disk: advice = "Delete data, make room on the disk, or keep a shorter history."
+        case .diskReserve:
+            advice =
+                "Delete data, or make room on the disk. At this limit the node is demoted, or all members refuse growth."
         case .region: advice = "Raise `regionBytes`, or lower `ringBytes`."
         case .memory: advice = "Give the process more memory, or keep less state."
         case .descriptors: advice = "Raise the limit of open files (`ulimit -n`, `LimitNOFILE`)."

@@ -25,7 +25,7 @@ package final class EvidenceFile: Sendable {
             let bytes = try state.encoded()
             unlink(path)
             // The refill needs room for the state too, and a full disk would end the node.
-            if let free = directory.freeBytes, free < 3 * bytes.count {
+            if let free = directory.space?.freeBytes, free < 3 * bytes.count {
                 throw LogError.failed("write", path, errno: ENOSPC)
             }
             // Exclusive, because another user may have put a link into a temporary directory.

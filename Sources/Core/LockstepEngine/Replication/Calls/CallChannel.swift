@@ -77,7 +77,7 @@ package final class CallChannel: Sendable {
     func refuseGrowth(because error: LockstepError?) {
         let allowed = Set(
             schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.flatMap(\.numbers))
-        queue.changeAdmission { $0.memory = error.map { ($0, allowed) } }
+        queue.changeAdmission { $0.growth = error.map { ($0, allowed) } }
     }
 
     /// The actor's type name, for messages.

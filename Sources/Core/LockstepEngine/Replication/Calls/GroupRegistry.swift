@@ -26,10 +26,22 @@ package final class GroupRegistry: Sendable {
     package let logger: Logger
     let clock: HybridClock
     private let state = Mutex(State())
-    /// The error for new updates while the node is at its memory limit. Its lock is taken before that of `state`.
-    private let memoryRefusal = Mutex<LockstepError?>(nil)
+    /// The errors for new updates while the node is at its memory limit, and while a disk is nearly full. Their lock is taken before
+    /// that of `state`.
+    private let growthRefusals = Mutex(GrowthRefusals())
+    /// The node's memory limit; `.max` without a limit.
+    package let memoryLimitBytes = Atomic(Int.max)
     /// The bytes by which the process is below its memory limit, as of the last sample; `.max` without a limit.
     package let spareMemoryBytes = Atomic(Int.max)
+
+    package struct GrowthRefusals {
+        package var memory: LockstepError?
+        var disk: LockstepError?
+
+        func refusal(for channel: CallChannel) -> LockstepError? {
+            channel.options.durability == .inMemory ? memory : disk ?? memory
+        }
+    }
 
     private struct State {
         var groups: [GroupID: CallChannel] = [:]
@@ -72,6 +84,7 @@ package final class GroupRegistry: Sendable {
         ringSize = configuration.ringBytes
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
         references.follow(self)
+        pollers.disks.onRefusal { [weak self] error in self?.refuseGrowth { $0.disk = error } }
         calls.serve(resultsWithin: parts.limit, clock: clock) { [weak self] call, reply in
             guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
             CallRelay.take(call, in: self, reply: reply)
@@ -142,8 +155,8 @@ package final class GroupRegistry: Sendable {
 
     /// Marks a reserved group as hosted, so that it can be called.
     package func publish(_ channel: CallChannel) {
-        memoryRefusal.withLock { refusal in
-            if refusal != nil { channel.refuseGrowth(because: refusal) }
+        growthRefusals.withLock { refusals in
+            if let refusal = refusals.refusal(for: channel) { channel.refuseGrowth(because: refusal) }
             state.withLock { state in
                 state.reserved.remove(channel.group)
                 guard state.departure == nil else { return }
@@ -154,11 +167,11 @@ package final class GroupRegistry: Sendable {
         }
     }
 
-    /// Lets all groups, also those that are hosted later, refuse the updates that are not allowed at the memory limit; nil ends that.
-    package func refuseGrowth(because error: LockstepError?) {
-        memoryRefusal.withLock { refusal in
-            refusal = error
-            for channel in hosted { channel.refuseGrowth(because: error) }
+    /// Changes the reasons for which the groups, also those that are hosted later, refuse the updates that are not allowed at the memory limit.
+    package func refuseGrowth(_ change: (inout GrowthRefusals) -> Void) {
+        growthRefusals.withLock { refusals in
+            change(&refusals)
+            for channel in hosted { channel.refuseGrowth(because: refusals.refusal(for: channel)) }
         }
     }
 

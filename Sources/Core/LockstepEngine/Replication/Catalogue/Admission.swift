@@ -1,12 +1,12 @@
 /// The reasons for which a node refuses new calls of a group. Timers, effects and sessions go on.
 package struct Admission: Sendable {
     package var isLeaving = false
-    /// The error while the node is at its memory limit, and the methods that it accepts all the same.
-    var memory: (refusal: LockstepError, allowed: Set<UInt32>)?
+    /// The error while the node is at its memory limit or a disk is nearly full, and the methods that it accepts all the same.
+    var growth: (refusal: LockstepError, allowed: Set<UInt32>)?
     /// The error while the node may not run its durable groups, because its mirror may have been promoted. New sessions get it too.
     package var fence: LockstepError?
 
-    var isOpen: Bool { !isLeaving && memory == nil && fence == nil }
+    var isOpen: Bool { !isLeaving && growth == nil && fence == nil }
 
     /// The error for all new calls while the node is leaving.
     var leaving: LockstepError? { isLeaving ? .isLeaving : nil }
@@ -16,6 +16,6 @@ package struct Admission: Sendable {
         if let fence, header.kind == .session { throw fence }
         guard header.kind == .call || header.kind == .clientCall || header.kind == .askedUpdate else { return }
         if let refusal = leaving ?? fence { throw refusal }
-        if let memory, !memory.allowed.contains(method) { throw memory.refusal }
+        if let growth, !growth.allowed.contains(method) { throw growth.refusal }
     }
 }

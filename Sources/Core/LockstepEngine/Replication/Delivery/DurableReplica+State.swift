@@ -90,11 +90,11 @@ extension DurableReplica {
 
     /// Begins a snapshot if one is due or asked for, and none is being written.
     func snapshotIfDue() {
-        guard let session, isLive, snapshotInProgress == nil,
-            !snapshotRequests.isEmpty || owesSnapshot || log.isSnapshotDue(at: applied.index)
-        else { return }
+        guard let session, isLive, snapshotInProgress == nil else { return }
+        let isDue = !snapshotRequests.isEmpty || owesSnapshot || log.isSnapshotDue(at: applied.index)
+        guard isDue || log.wantsWeighing.load(ordering: .relaxed) else { return }
         snapshotInProgress = exchange(&snapshotRequests, with: [])
-        let cause = exchange(&nextSnapshot, with: .due)
+        let cause = isDue ? exchange(&nextSnapshot, with: .due) : .freeingSpace
         // Touched only on the poller.
         nonisolated(unsafe) let replica = self
         runner.command { [log, applied, verdict = requiredVerdict, poller = queue.poller] runner in

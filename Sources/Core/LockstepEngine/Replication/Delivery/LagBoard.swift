@@ -71,10 +71,13 @@ extension Pollers {
         lags.quarantineBook.withLock(\.self).quarantines(at: clock.nanoseconds, first: lags.limits.quarantine)
     }
 
-    /// Tells the membership's machine which members the pollers complain of, and whether a poller is in a long step.
+    /// Tells the membership's machine which members the pollers complain of, whether a poller is in a long step, and how full the disk is.
     package func reportLags(to machine: inout MembershipMachine) {
         let time = now()
-        machine.note(lags.complaints(in: machine.view.number, at: time))
+        let view = machine.view.number
+        machine.note(log?.diskWatch.pressure ?? .normal)
+        disks.note(machine.diskPressures, at: time, decidingOn: first)
+        machine.note(lags.complaints(in: view, at: time).union(disks.complaints(in: view)))
         machine.noteBusy(lags.isBusy(all, at: time))
     }
 }

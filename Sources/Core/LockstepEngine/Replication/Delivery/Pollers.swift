@@ -11,6 +11,8 @@ package final class Pollers: Sendable {
     package let all: [Poller]
     /// The updates that take long, here and at the other members.
     package let stalls = StallBoard()
+    /// The members whose disks are nearly full.
+    let disks = DiskBoard()
     /// The time with which the node stamps its updates.
     package let clock = ClusterClock()
     /// The log of the node's durable groups; nil if the node has no data directory.

@@ -1,3 +1,4 @@
+import CLockstep
 import LockstepLog
 import Synchronization
 
@@ -5,6 +6,7 @@ import Synchronization
 package final class PastReplicas: Sendable {
     private let log: GroupLog
     private let actor: ReplayedActor
+    private let memoryLimitBytes: Int
     private let state = Mutex(State())
 
     /// Each replica holds a whole state. Two let a caller compare two points.
@@ -26,9 +28,16 @@ package final class PastReplicas: Sendable {
         nonisolated(unsafe) var replicas: [(replica: ReplayedReplica, point: PastPoint?)] = []
 
         init() throws(LockstepError) { thread = try .startForReplay() }
+
+        /// Frees the replicas, and gives their memory back to the kernel.
+        func dropReplicas() {
+            replicas = []
+            lockstep_trim_heap()
+        }
     }
 
-    package init(_ log: GroupLog, _ actor: ReplayedActor) {
+    package init(_ log: GroupLog, _ actor: ReplayedActor, memoryLimitBytes: Int) {
+        self.memoryLimitBytes = memoryLimitBytes
         self.log = log
         self.actor = actor
     }
@@ -49,7 +58,9 @@ package final class PastReplicas: Sendable {
             return worker
         }
         worker.thread.command { [self] _ in
-            do { try answer(query, at: point, on: worker) } catch { query.reply.fail(LockstepError(storage: error)) }
+            do { try answerWithinMemory(query, at: point, on: worker) } catch {
+                query.reply.fail(LockstepError(storage: error))
+            }
             state.withLock {
                 $0.unanswered = $0.unanswered - 1
                 $0.wasUsed = true
@@ -58,15 +69,30 @@ package final class PastReplicas: Sendable {
         }
     }
 
+    /// Answers a query, if need be with the memory of the kept replicas.
+    private func answerWithinMemory(_ query: OutgoingQuery, at point: PastPoint, on worker: Worker) throws {
+        let hadReplicas = !worker.replicas.isEmpty
+        do {
+            try answer(query, at: point, on: worker)
+        } catch let error as LockstepError where error.code == .overloaded {
+            worker.dropReplicas()
+            guard hadReplicas else { throw error }
+            try answerWithinMemory(query, at: point, on: worker)
+        }
+    }
+
     private func answer(_ query: OutgoingQuery, at point: PastPoint, on worker: Worker) throws {
         guard !query.reply.isAnswered else { return }
         let reader = log.reader
-        var (replica, reached) = try takeReplica(before: point, in: reader, from: worker)
+        let memory = PastMemory(for: actor.group, limitBytes: memoryLimitBytes)
+        if !worker.replicas.isEmpty { try memory.checkKept(bytes: reader.history.restartBytes) }
+        var (replica, reached) = try takeReplica(before: point, in: reader, from: worker, within: memory)
         // A query that is asked again after its deadline goes on from here.
         defer { worker.replicas.append((replica, reached)) }
         if reached.take() != point {
             try reader.forEachRecord(from: replica.position.index, upTo: point) { record in
                 guard !query.reply.isAnswered else { throw CancellationError() }
+                try memory.check()
                 try replica.run(record)
             }
         }
@@ -75,7 +101,9 @@ package final class PastReplicas: Sendable {
     }
 
     /// Takes the replica that is nearest before a point, or loads one if a snapshot is nearer.
-    private func takeReplica(before point: PastPoint, in reader: HistoryReader, from worker: Worker) throws -> (
+    private func takeReplica(
+        before point: PastPoint, in reader: HistoryReader, from worker: Worker, within memory: PastMemory
+    ) throws -> (
         ReplayedReplica, PastPoint?
     ) {
         let snapshot = try point.snapshot(in: reader.history, of: actor.group)
@@ -86,7 +114,15 @@ package final class PastReplicas: Sendable {
             return worker.replicas.remove(at: nearest.offset)
         }
         worker.replicas = worker.replicas.suffix(Self.replicasMax - 1)
-        return (try ReplayedReplica(actor, from: snapshot, in: reader, on: worker.thread), nil)
+        try memory.check(needing: snapshot.layers[0].bytes)
+        let progress = LoadProgress(of: snapshot.bytes) { memory.isExceeded }
+        do {
+            return (try ReplayedReplica(actor, from: snapshot, in: reader, on: worker.thread, progress: progress), nil)
+        } catch {
+            // A load that was abandoned ends with an error that does not name the cause.
+            try memory.check()
+            throw error
+        }
     }
 
     private func endWhenIdle() async throws {
@@ -96,7 +132,7 @@ package final class PastReplicas: Sendable {
                 exchange(&$0.wasUsed, with: false) || $0.unanswered > 0 ? nil : $0.worker.take()
             }
             guard let idle else { continue }
-            idle.thread.command { _ in idle.replicas = [] }
+            idle.thread.command { _ in idle.dropReplicas() }
             return idle.thread.end()
         }
     }

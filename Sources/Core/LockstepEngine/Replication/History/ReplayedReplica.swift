@@ -27,12 +27,15 @@ final class ReplayedReplica {
     private let methods: Set<UInt32>
 
     /// Loads a snapshot.
-    init(_ actor: ReplayedActor, from snapshot: Snapshot, in reader: HistoryReader, on thread: DedicatedThread) throws {
+    init(
+        _ actor: ReplayedActor, from snapshot: Snapshot, in reader: HistoryReader, on thread: DedicatedThread,
+        progress: LoadProgress? = nil
+    ) throws {
         group = actor.group
         methods = Set(actor.schema.methods.flatMap(\.numbers))
         position = snapshot.position
         runner = try actor.makeRunner(thread)
-        let decode = try runner.beginReplay(from: LoggedState(snapshot, in: reader))
+        let decode = try runner.beginReplay(from: LoggedState(snapshot, in: reader, progress: progress))
         let adopt = try decode()
         adopt()
         runner.skippedEntries = reader.history.stored.skipped

@@ -10,6 +10,10 @@ package struct ProbationMessage: Codable, Sendable {
         /// Asks a member to time its own disk and links.
         case askSpeed
         case speed(NodeSpeed)
+        /// Asks how much state a node has to have room for.
+        case askSpace(name: String)
+        /// The bytes of the member's state; nil if the node was not demoted, and so joins with any disk.
+        case space(stateBytes: Int?, isTight: Bool)
         case ping([UInt8])
         case echo([UInt8])
     }

@@ -20,12 +20,9 @@ struct CollectionChanges {
 
     private func write<Collection: StateCollection>(_ collection: Collection, to chunks: inout StateChunkWriter) throws
     {
-        func element(_ offset: Int) -> Collection.Element {
-            collection[collection.index(collection.startIndex, offsetBy: offset)]
-        }
         func write(_ offsets: Range<Int>) throws {
             try chunks.write { offsets.count.write(to: &$0) }
-            try chunks.write(each: offsets, weighing: 0) { try Collection.write(element($1), to: &$0) }
+            try chunks.write(each: offsets, weighing: 0) { try Collection.write(collection.element(at: $1), to: &$0) }
         }
         var next = 0
         for run in runs {
@@ -33,7 +30,7 @@ struct CollectionChanges {
             try write(next..<first)
             try chunks.write { writer in
                 run.offsets.count.write(to: &writer)
-                try writer.write(Collection.key(of: element(first), at: run.formerOffset ?? first))
+                try writer.write(Collection.key(of: collection.element(at: first), at: run.formerOffset ?? first))
             }
             next = run.offsets.upperBound
         }

@@ -31,23 +31,33 @@ final class IncomingState: Sendable {
         var isOver = false
     }
 
-    /// Bytes that can be read without later chunks.
+    /// The bytes of one chunk, or of several chunks that were joined.
     struct Part {
         fileprivate enum Place {
             case own([UInt8])
+            case joined(ConsumableBytes)
             case slot(SharedMemoryBlock, Range<Int>)
         }
 
         fileprivate let place: Place
+        /// True if the last value continues in the next chunk.
+        let goesOn: Bool
         let isLast: Bool
         /// The number of chunks read once this part is read.
         fileprivate let taken: UInt64
 
-        /// Lends the bytes, which must not leave `body`.
-        func withBytes<Value>(_ body: (UnsafeRawBufferPointer) throws -> Value) rethrows -> Value {
-            switch place {
-            case .own(let bytes): try bytes.withUnsafeBytes(body)
-            case .slot(let block, let range): try block.withBytes(range, body)
+        var count: Int { withReader { $0.left } }
+
+        /// Lends a reader of the bytes, which must not leave `body`.
+        func withReader<Value>(_ body: (inout WireReader) throws -> Value) rethrows -> Value {
+            func read(_ bytes: UnsafeRawBufferPointer) throws -> Value {
+                var reader = WireReader(bytes)
+                return try body(&reader)
+            }
+            return switch place {
+            case .own(let bytes): try bytes.withUnsafeBytes(read)
+            case .joined(let bytes): try bytes.withReader(body)
+            case .slot(let block, let range): try block.withBytes(range, read)
             }
         }
     }
@@ -101,23 +111,25 @@ final class IncomingState: Sendable {
 
     // MARK: - From the thread that reads
 
-    /// Waits for the next bytes.
+    /// Waits for the next chunk.
     ///
     /// - Parameter former: The part read before, which must not be used again.
     /// - Throws: ``StateInterruption``, or ``WireError`` if the chunks are damaged.
     func next(after former: consuming Part?) throws -> Part {
         release(former)
-        var chunk = try waitForChunk()
-        var assembled: [UInt8] = []
-        while chunk.goesOn {
-            assembled += part(chunk).withBytes { Array($0) }
-            tell(.taken(chunk.number + 1))
-            chunk = try waitForChunk()
-        }
-        let last = part(chunk)
-        guard !assembled.isEmpty else { return last }
-        assembled += last.withBytes { Array($0) }
-        return Part(place: .own(assembled), isLast: last.isLast, taken: last.taken)
+        return part(try waitForChunk())
+    }
+
+    /// Joins the rest of a part that goes on with the next chunks, until their last value is complete or they have `bytesMax` bytes.
+    func extend(_ first: Part, from offset: Int, upTo bytesMax: Int) throws -> Part {
+        let joined = ConsumableBytes()
+        try first.withReader { try joined.append(UnsafeRawBufferPointer(rebasing: $0.buffer[offset...])) }
+        var last = first
+        repeat {
+            last = try next(after: last)
+            try last.withReader { try joined.append($0.buffer) }
+        } while last.goesOn && joined.count < bytesMax
+        return Part(place: .joined(joined), goesOn: last.goesOn, isLast: last.isLast, taken: last.taken)
     }
 
     private func release(_ part: Part?) {
@@ -131,7 +143,7 @@ final class IncomingState: Sendable {
             } else {
                 .own(chunk.bytes)
             }
-        return Part(place: place, isLast: chunk.isLast, taken: chunk.number + 1)
+        return Part(place: place, goesOn: chunk.goesOn, isLast: chunk.isLast, taken: chunk.number + 1)
     }
 
     private func waitForChunk() throws -> StateChunk {

@@ -8,7 +8,7 @@ final class OutgoingState: Sendable {
     /// The memory in which chunks travel; nil if they travel in messages.
     let block: SharedMemoryBlock?
     let slots: StateChunk.Slots
-    private let send: @Sendable (StateChunk) -> Void
+    private let send: @Sendable (StateChunk) throws -> Void
     private let state = Mutex(State())
     private let sleeper = Sleeper()
 
@@ -29,7 +29,7 @@ final class OutgoingState: Sendable {
     ///   - messages: The capacity of such messages.
     init(
         bytes: Int, handsOverMemory: Bool = true, messages: StateChunk.Slots = .messages,
-        send: @escaping @Sendable (StateChunk) -> Void
+        send: @escaping @Sendable (StateChunk) throws -> Void
     ) throws {
         self.send = send
         if handsOverMemory, bytes > messages.size {
@@ -89,12 +89,12 @@ final class OutgoingState: Sendable {
     /// Sends a chunk that fits; in shared memory it need not be copied if it is there already.
     func send(
         _ bytes: UnsafeRawBufferPointer, number: UInt64, goesOn: Bool, isLast: Bool, progress: Double
-    ) {
+    ) throws {
         if let slot = slot(number), let start = bytes.baseAddress, start != UnsafeRawPointer(slot.baseAddress) {
             slot.copyMemory(from: bytes)
         }
         state.withLock { $0.progress = progress }
-        send(
+        try send(
             StateChunk(
                 number: number, size: bytes.count, bytes: block == nil ? Array(bytes) : [], goesOn: goesOn,
                 isLast: isLast, progress: progress

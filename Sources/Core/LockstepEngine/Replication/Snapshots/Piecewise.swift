@@ -132,13 +132,12 @@ extension Dictionary: Pieces, Piecewise where Key: Codable, Value: Codable {
 struct CollectionPieces: Pieces, Sendable {
     let head: PieceHead
     let elementSize: Int
-    /// Returns a function that writes the next element each time that it is called.
-    let begin: @Sendable () -> (inout WireWriter) throws -> Void
+    let begin: @Sendable () -> StateCollection.ElementWriter
 
     var weight: Int { head.count * elementSize }
 
     func writePieces(to chunks: inout StateChunkWriter) throws {
-        let writeNext = begin()
-        try chunks.write(each: 0..<head.count, weighing: elementSize) { writer, _ in try writeNext(&writer) }
+        let writeElement = begin()
+        try chunks.write(each: 0..<head.count, weighing: elementSize) { try writeElement($1, &$0) }
     }
 }

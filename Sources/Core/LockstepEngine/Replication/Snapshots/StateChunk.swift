@@ -49,6 +49,8 @@ enum StateInterruption: Error, CustomStringConvertible {
     case isGone
     /// The sender cannot encode the state, and will not be able to.
     case cannotBeGiven(String)
+    /// The disk does not take the state.
+    case cannotBeStored(any Error)
     /// The receiver needs no more of the state.
     case isNotWanted
     /// The sender cannot give the state now, and may be asked again.
@@ -60,6 +62,7 @@ enum StateInterruption: Error, CustomStringConvertible {
         switch self {
         case .isGone: "The state's sender or receiver has left the view. The transfer begins again with another member."
         case .cannotBeGiven(let reason): reason
+        case .cannotBeStored(let error): "\(error)"
         case .isNotWanted: "The receiver needs no more of the state."
         case .isNotReady: "The sender is not ready to give the state. The receiver asks again."
         case .hasEnded: "This node is out of the cluster."

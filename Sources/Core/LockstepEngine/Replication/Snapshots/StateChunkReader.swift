@@ -9,15 +9,58 @@ struct StateChunkReader {
 
     init(_ incoming: IncomingState) { self.incoming = incoming }
 
-    /// Reads a value that does not continue in the next chunk.
+    /// Reads a unit, which is joined first if it continues in the next chunks.
     mutating func read<Value>(_ body: (inout WireReader) throws -> Value) throws -> Value {
-        let part = try presentPart()
-        return try part.withBytes { bytes in
-            var reader = WireReader(bytes)
-            reader.offset = offset
-            defer { offset = reader.offset }
-            return try body(&reader)
+        if try presentPart().goesOn { try extendPart(upTo: .max) }
+        return try readPresentPart(body)
+    }
+
+    /// Reads the beginning of a unit, and joins no more chunks than that needs. `body` is called again if its bytes have ended too early.
+    mutating func readBeginning<Value>(_ body: (inout WireReader) throws -> Value) throws -> Value {
+        while case let part = try presentPart(), part.goesOn {
+            do {
+                return try readPresentPart(body)
+            } catch WireError.truncated {
+                try extendPart(upTo: 2 * (part.count - offset))
+            }
         }
+        return try readPresentPart(body)
+    }
+
+    /// Lends the encoding of the next value in pieces, so that a long collection is never in memory as a whole.
+    mutating func passValue(to body: (UnsafeRawBufferPointer) throws -> Void) throws {
+        var valuesLeft = 1
+        while valuesLeft > 0 {
+            valuesLeft -= 1
+            try readBeginning { reader in
+                let start = reader.offset
+                do {
+                    try reader.skip()
+                } catch WireError.truncated
+                    where [.array, .set, .map].contains(WireTag(rawValue: reader.buffer[start]))
+                {
+                    reader.offset = start
+                    let head = try PieceHead(from: &reader)
+                    valuesLeft += try head.reserved(for: 1) * (head.tag == .map ? 2 : 1)
+                }
+                try body(UnsafeRawBufferPointer(rebasing: reader.buffer[start..<reader.offset]))
+            }
+        }
+    }
+
+    /// Goes on only if `body` does not throw.
+    private mutating func readPresentPart<Value>(_ body: (inout WireReader) throws -> Value) throws -> Value {
+        try presentPart().withReader { reader in
+            reader.offset = offset
+            let value = try body(&reader)
+            offset = reader.offset
+            return value
+        }
+    }
+
+    private mutating func extendPart(upTo bytesMax: Int) throws {
+        part = try incoming.extend(presentPart(), from: offset, upTo: bytesMax)
+        offset = 0
     }
 
     /// Reads `count` elements, between any two of which a chunk may end.
@@ -39,7 +82,7 @@ struct StateChunkReader {
             let memory = UnsafeMutableRawBufferPointer(memory)
             LargeMemory.prepare(memory)
             while filled < count {
-                try read { reader in
+                try readPresentPart { reader in
                     let bytes = try reader.readRaw(min(count - filled, reader.left))
                     UnsafeMutableRawBufferPointer(rebasing: memory[filled...]).copyMemory(from: bytes)
                     filled += bytes.count
@@ -79,7 +122,7 @@ struct StateChunkReader {
 
     /// Returns the chunk with the next unread bytes.
     private mutating func presentPart() throws -> IncomingState.Part {
-        if let part, offset < part.withBytes({ $0.count }) { return part }
+        if let part, offset < part.count { return part }
         if part?.isLast == true { throw WireError.malformed(offset: offset, reason: "the state ends too early") }
         let former = part
         part = nil
@@ -96,8 +139,15 @@ struct StateChunkReader {
 extension WireWriter {
     /// Copies a value as it is.
     mutating func writeValue(from reader: inout WireReader) throws {
-        let start = reader.offset
-        try reader.skip()
-        writeRaw(UnsafeRawBufferPointer(rebasing: reader.buffer[start..<reader.offset]))
+        writeRaw(try reader.readEncodedValue())
+    }
+}
+
+extension WireReader {
+    /// Returns the bytes of the next value, without copying them.
+    mutating func readEncodedValue() throws -> UnsafeRawBufferPointer {
+        let start = offset
+        try skip()
+        return UnsafeRawBufferPointer(rebasing: buffer[start..<offset])
     }
 }

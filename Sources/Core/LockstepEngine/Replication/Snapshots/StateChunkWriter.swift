@@ -10,6 +10,7 @@ struct StateChunkWriter: ~Copyable {
     /// The approximate fraction of the state that has been sent. It never falls.
     private var sent = 0.0
     private var number: UInt64 = 0
+    fileprivate let deferred = DeferredCollections()
     /// The writer of the current chunk, used directly where nothing can fail.
     private(set) var writer: WireWriter
 
@@ -28,12 +29,13 @@ struct StateChunkWriter: ~Copyable {
     /// The number of bytes that still fit into the present chunk.
     var room: Int { outgoing.slots.size - writer.count }
 
-    /// Writes values that belong together as one unit.
+    /// Writes values that belong together as one unit. `body` may be called twice.
     mutating func write(_ body: (inout WireWriter) throws -> Void) throws {
         let before = writer.count
-        try body(&writer)
-        weight += writer.count - before
-        done += writer.count - before
+        try writeStreaming(body)
+        let added = max(0, writer.count - before)
+        weight += added
+        done += added
         try sendIfFull()
     }
 
@@ -42,9 +44,38 @@ struct StateChunkWriter: ~Copyable {
         each elements: Elements, weighing size: Int, _ body: (inout WireWriter, Elements.Element) throws -> Void
     ) throws {
         for element in elements {
-            try body(&writer, element)
+            try writeStreaming { try body(&$0, element) }
             done += size
             try sendIfFull()
+        }
+    }
+
+    /// Writes a part of a unit that is too long to be held in memory. ``endUnit()`` must follow the last part.
+    mutating func write(partOfUnit bytes: UnsafeRawBufferPointer) throws {
+        try sendIfFull(goesOn: true)
+        writer.writeRaw(bytes)
+    }
+
+    mutating func endUnit() throws { try sendIfFull() }
+
+    /// Writes values, and sends the long collections in them while those are encoded.
+    private mutating func writeStreaming(_ body: (inout WireWriter) throws -> Void) throws {
+        let start = writer.count
+        try body(&writer)
+        guard deferred.count > 0 else { return }
+        let pieces = try writer.withBytes { [deferred] in try deferred.takePieces(of: .init(rebasing: $0[start...])) }
+        writer.truncate(to: start)
+        guard let pieces else { return try DeferredCollections.$current.withValue(nil) { try body(&writer) } }
+        for piece in pieces {
+            switch piece {
+            case .bytes(let bytes): try bytes.withUnsafeBytes { try write(partOfUnit: $0) }
+            case .collection(let collection):
+                try collection.writeHead(to: &writer)
+                try collection.forEachOffset { offset in
+                    try sendIfFull(goesOn: true)
+                    try writeStreaming { try collection.writeElement(at: offset, to: &$0) }
+                }
+            }
         }
     }
 
@@ -65,11 +96,11 @@ struct StateChunkWriter: ~Copyable {
 
     /// An element that does not fit any more moves the chunk's contents to other memory, which costs a copy; so a chunk
     /// is sent a little before it is full.
-    private mutating func sendIfFull() throws {
-        if room < outgoing.slots.size / 16 { try sendAll(isLast: false) }
+    private mutating func sendIfFull(goesOn: Bool = false) throws {
+        if room < outgoing.slots.size / 16 { try sendAll(isLast: false, goesOn: goesOn) }
     }
 
-    private mutating func sendAll(isLast: Bool) throws {
+    private mutating func sendAll(isLast: Bool, goesOn: Bool = false) throws {
         let size = outgoing.slots.size
         let count = writer.count
         let before = sent
@@ -78,9 +109,9 @@ struct StateChunkWriter: ~Copyable {
         repeat {
             if start > 0 { try outgoing.waitForRoom(for: number) }
             let end = min(start + size, count)
-            writer.withBytes { bytes in
-                outgoing.send(
-                    UnsafeRawBufferPointer(rebasing: bytes[start..<end]), number: number, goesOn: end < count,
+            try writer.withBytes { bytes in
+                try outgoing.send(
+                    UnsafeRawBufferPointer(rebasing: bytes[start..<end]), number: number, goesOn: goesOn || end < count,
                     isLast: isLast && end == count,
                     progress: end < count ? before + (after - before) * Double(end) / Double(count) : after
                 )
@@ -117,7 +148,9 @@ extension CapturedState {
         var chunks = try StateChunkWriter(to: outgoing, weight: weight)
         for field in fields {
             do {
-                try chunks.write(field, changes[field.name])
+                try DeferredCollections.$current.withValue(chunks.deferred) {
+                    try chunks.write(field, changes[field.name])
+                }
             } catch let error as StateInterruption {
                 throw error
             } catch {

@@ -36,7 +36,7 @@ struct StateFields {
     mutating func peek() throws -> Field? {
         guard next == nil, !hasEnded else { return next }
         next = try SavedState.undamaged {
-            let field = try chunks.read(Field.read)
+            let field = try chunks.readBeginning(Field.read)
             if field?.isChanges == true { throw WireError.malformed(offset: 0, reason: "a delta has no base") }
             return field
         }

@@ -26,11 +26,10 @@ final class StateLayer {
     func merge(into merged: consuming StateChunkWriter) throws {
         while let field = try nextField() {
             guard let head = field.head else {
-                try merged.write { writer in
-                    writer.writeByte(StateItem.whole.rawValue)
-                    field.name.write(to: &writer)
-                    try chunks.read { try writer.writeValue(from: &$0) }
-                }
+                let beginning = [StateItem.whole.rawValue] + WireWriter.bytes(ofPlain: field.name)
+                try beginning.withUnsafeBytes { try merged.write(partOfUnit: $0) }
+                try chunks.passValue { try merged.write(partOfUnit: $0) }
+                try merged.endUnit()
                 continue
             }
             try merged.begin(.inPieces, named: field.name, head)
@@ -39,7 +38,10 @@ final class StateLayer {
                 continue
             }
             if field.isChanges { try below?.seek(field.name) }
-            for _ in 0..<head.count { try nextElement { element in try merged.write { $0.writeRaw(element) } } }
+            for _ in 0..<head.count {
+                try nextElement { try merged.write(partOfUnit: $0) }
+                try merged.endUnit()
+            }
         }
         try merged.write { $0.writeByte(StateItem.end.rawValue) }
         try merged.finish()
@@ -55,7 +57,7 @@ final class StateLayer {
     }
 
     private func nextField() throws -> StateFields.Field? {
-        field = try chunks.read(StateFields.Field.read)
+        field = try chunks.readBeginning(StateFields.Field.read)
         offset = 0
         unchanged = 0
         isRunNext = false
@@ -75,7 +77,7 @@ final class StateLayer {
 
     private func skipField() throws {
         guard let field else { return }
-        guard let head = field.head else { return try chunks.read { try $0.skip() } }
+        guard let head = field.head else { return try chunks.passValue { _ in } }
         if head.tag == .bytes { return _ = try chunks.readBytes(head.reserved(for: 1)) }
         while offset + unchanged < head.count {
             offset += unchanged
@@ -84,31 +86,27 @@ final class StateLayer {
         }
     }
 
-    /// Lends the bytes of the next element.
+    /// Lends the bytes of the next element in pieces. In a map or a set, the first piece is the whole key.
     private func nextElement(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
         guard let head = field?.head, offset < head.count else { throw Self.lacking }
         while own == 0, unchanged == 0 { try readPart() }
         offset += 1
         guard own == 0 else {
             own -= 1
-            return try chunks.read { reader in
-                let start = reader.offset
-                try reader.skip()
-                if head.tag == .map { try reader.skip() }
-                try body(UnsafeRawBufferPointer(rebasing: reader.buffer[start..<reader.offset]))
-            }
+            if head.tag != .array { try chunks.readBeginning { try body($0.readEncodedValue()) } }
+            if head.tag != .set { try chunks.passValue(to: body) }
+            return
         }
         unchanged -= 1
         guard let below else { throw Self.lacking }
         guard let anchor = anchor.take() else { return try below.nextElement(body) }
         let former: Int? = head.tag == .array ? try WireReader.value(in: anchor) as Int : nil
-        var isFound = false
-        while !isFound {
-            let isAtFormer = below.offset == former
-            try below.nextElement { element in
-                // No encoded key is the beginning of another.
-                isFound = former == nil ? element.starts(with: anchor) : isAtFormer
-                if isFound { try body(element) }
+        var isFound: Bool?
+        while isFound != true {
+            isFound = former.map { below.offset == $0 }
+            try below.nextElement { piece in
+                if isFound == nil { isFound = piece.elementsEqual(anchor) }
+                if isFound == true { try body(piece) }
             }
         }
     }
@@ -116,9 +114,9 @@ final class StateLayer {
     /// Reads the beginning of the next part of ``CollectionChanges``.
     private func readPart() throws {
         defer { isRunNext.toggle() }
-        let count = Int(clamping: try chunks.read { try $0.read(UInt.self) })
+        let count = Int(clamping: try chunks.readBeginning { try $0.read(UInt.self) })
         guard isRunNext else { return own = count }
-        anchor = try chunks.readEncoded(nil)
+        anchor = try chunks.readBeginning { Array(try $0.readEncodedValue()) }
         unchanged = count
     }
 

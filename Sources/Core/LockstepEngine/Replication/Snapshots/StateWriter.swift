@@ -21,16 +21,12 @@ public struct StateWriter: ~Copyable, Sendable {
     /// Adds a property that is a ``StateCollection``.
     @inlinable
     public mutating func write<Value: StateCollection>(_ value: Value, named name: String) {
-        // The compiler specializes this closure for the caller's types.
-        write(value, named: name) {
-            var elements = value.makeIterator()
-            return { if let element = elements.next() { try Value.write(element, to: &$0) } }
-        }
+        write(value, named: name) { value.makeElementWriter() }
     }
 
     @usableFromInline
     mutating func write<Value: StateCollection>(
-        _ value: Value, named name: String, by begin: @escaping @Sendable () -> (inout WireWriter) throws -> Void
+        _ value: Value, named name: String, by begin: @escaping @Sendable () -> Value.ElementWriter
     ) {
         let pieces = CollectionPieces(
             head: PieceHead(tag: Value.shape.tag, count: value.count), elementSize: MemoryLayout<Value.Element>.stride,

@@ -24,6 +24,9 @@ package final class GroupLog: Sendable {
     /// The entry in which this build has crashed, if loading the log at the start would run it again.
     package let poison: Poison?
     let policy: GroupOptions.SnapshotPolicy
+    let weighing = Mutex(Weighing())
+    /// True if the replica should hand its state to ``weigh(_:at:writeSnapshot:)``.
+    let wantsWeighing = Atomic(false)
     private let state: Mutex<State>
 
     private struct State {
@@ -197,6 +200,9 @@ package final class GroupLog: Sendable {
 
     // MARK: - Snapshots
 
+    /// True once the replica has loaded the history.
+    var isLoaded: Bool { state.withLock { $0.snapshotCost != nil } }
+
     /// Returns true if a snapshot is due, and the group has changed since the last one.
     func isSnapshotDue(at index: UInt64) -> Bool {
         let (last, cost) = state.withLock { ($0.snapshot, $0.snapshotCost ?? 0) }
@@ -222,6 +228,8 @@ package final class GroupLog: Sendable {
     }
 
     enum SnapshotCause: Comparable {
+        /// The snapshot is written only if a weighing shows that it frees space.
+        case freeingSpace
         case due, requested, requestedWhole
     }
 
@@ -232,32 +240,55 @@ package final class GroupLog: Sendable {
     ) {
         node.runSnapshot { [self] in
             guard !session.hasEnded else { return }
+            func write(then done: @escaping NodeLog.Completion) throws {
+                try self.write(captured, at: position, because: cause, in: session, after: verdict, then: done)
+            }
             do {
-                // Taken first: once the signed head has passed the position, the chain must be computed again.
-                var former = signer.map { _ in reader }
-                let base = cause == .requestedWhole ? nil : intactBase(in: session, isRequested: cause == .requested)
-                let (file, next) = try captured.write(at: position, to: node.store, after: base)
-                let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
-                let add: @Sendable (inout GroupHistory) -> Void = { [policy] history in
-                    history.add(file.snapshot)
-                    history.add(notes)
-                    history.keep(policy.retention)
-                    if let verdict { history.stored.snapshotVerdict = verdict }
+                guard cause == .freeingSpace else { return try write(then: done) }
+                try weigh(captured, at: position.index) {
+                    try write { _ in }
+                    try node.wait(in: session)
                 }
-                node.apply((group.name, add), in: session) { [self] failure in
-                    session.snapshotBase.withLock { $0 = next }
-                    // A delta that was begun before the damage was found repairs nothing.
-                    if next.layers.count == 1 { state.withLock { $0.firstTrusted = $0.firstTrusted ?? position.index } }
-                    if !isSuspect { planSnapshot(countingLog: false, cost: next.cost) }
-                    done(failure)
-                }
-            } catch let error as LockstepError where error.code == .encodingFailed {
+                done(nil)
+            } catch let error as LockstepError where error.code == .encodingFailed || error.code == .overloaded {
                 node.logger.error(
                     "a snapshot has failed, so the log grows",
                     metadata: ["group": "\(group)", "reason": "\(error.message)"])
+                // The unfinished file has left the log little room.
+                node.diskWatch.wake()
                 planSnapshot(countingLog: false)
                 done(error)
             }
+        }
+    }
+
+    private func write(
+        _ captured: LoggedState, at position: LogPosition, because cause: SnapshotCause, in session: LogSession,
+        after verdict: VerdictID?, then done: @escaping NodeLog.Completion
+    ) throws {
+        // Taken first: once the signed head has passed the position, the chain must be computed again.
+        var former = signer.map { _ in reader }
+        let isWhole = cause == .requestedWhole || cause == .freeingSpace
+        let base = isWhole ? nil : intactBase(in: session, isRequested: cause == .requested)
+        let repairs = isSuspect || verdict != nil && verdict != reader.history.stored.snapshotVerdict
+        let space = SnapshotSpace(for: self, mayGiveUp: !repairs)
+        let (file, next) = try captured.write(at: position, to: node.store, after: base, taking: space)
+        let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
+        let freesSpace = cause == .freeingSpace || node.diskWatch.pressure > .normal
+        let retention = (freesSpace ? retentionWhenFreeing : nil) ?? policy.retention
+        let add: @Sendable (inout GroupHistory) -> Void = { history in
+            history.add(file.snapshot)
+            history.add(notes)
+            history.keep(retention)
+            if let verdict { history.stored.snapshotVerdict = verdict }
+        }
+        node.apply((group.name, add), in: session) { [self] failure in
+            session.snapshotBase.withLock { $0 = next }
+            // A delta that was begun before the damage was found repairs nothing.
+            if next.layers.count == 1 { state.withLock { $0.firstTrusted = $0.firstTrusted ?? position.index } }
+            if !isSuspect { planSnapshot(countingLog: false, cost: next.cost) }
+            weighing.withLock { $0.bytes = file.snapshot.bytes }
+            withExtendedLifetime(space) { done(failure) }
         }
     }
 

@@ -1,7 +1,12 @@
+import CLockstep
 import Synchronization
 
 /// The progress of a replica in loading a snapshot and the entries after it.
 package final class LoadProgress: Sendable {
+    /// The number of times that a load gives free memory back to the kernel, and the fewest bytes between two of these times.
+    private static let trimsMax = 16
+    private static let trimBytesMin = 4 << 20
+
     private let began = now()
     private let total: Int
     private let done = Atomic<Int>(0)
@@ -13,7 +18,12 @@ package final class LoadProgress: Sendable {
         self.isAbandoned = isAbandoned
     }
 
-    func add(_ bytes: Int) { done.add(bytes, ordering: .relaxed) }
+    func add(_ bytes: Int) {
+        let (before, after) = done.add(bytes, ordering: .relaxed)
+        let step = max(total / Self.trimsMax, Self.trimBytesMin)
+        // The former replica and the values that a replay replaces are in the allocator's arenas of other threads, which this load cannot use.
+        if after / step > before / step { lockstep_trim_heap() }
+    }
 
     var status: GroupStatus.Load {
         GroupStatus.Load(

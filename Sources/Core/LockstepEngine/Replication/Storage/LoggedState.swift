@@ -93,28 +93,49 @@ package struct LoggedState: Sendable {
         return merged
     }
 
+    private var captured: CapturedState {
+        guard case .captured(let captured) = source else { preconditionFailure("only a captured state can be written") }
+        return captured
+    }
+
+    var hasLargeStandardCollections: Bool { !captured.largeProperties.isEmpty }
+
+    /// Returns the size of a whole snapshot of a captured state. It takes as long as the encoding.
+    func countBytes() throws -> Int {
+        let bytes = Atomic(0)
+        try encode([:]) { bytes.add($0.size, ordering: .relaxed) }
+        return bytes.load(ordering: .relaxed)
+    }
+
+    /// Passes the chunks of a captured state to `body`, up to its first error.
+    private func encode(_ changes: [String: CollectionChanges], _ body: @escaping @Sendable (StateChunk) throws -> Void)
+        throws
+    {
+        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: Self.chunkBytes)) {
+            chunk in
+            do { try body(chunk) } catch { throw StateInterruption.cannotBeStored(error) }
+        }
+        do { try captured.write(to: outgoing, changes: changes) } catch StateInterruption.cannotBeStored(let error) {
+            throw error
+        }
+    }
+
     /// Encodes a captured state into a durable file, as a delta if that is worth it. It blocks.
     ///
     /// - Returns: The file, and the base of the next snapshot.
-    func write(at position: LogPosition, to store: LogStore, after base: SnapshotBase? = nil) throws -> (
+    func write(
+        at position: LogPosition, to store: LogStore, after base: SnapshotBase? = nil,
+        taking space: SnapshotSpace? = nil
+    ) throws -> (
         file: SnapshotWriter, base: SnapshotBase
     ) {
-        guard case .captured(let captured) = source else { preconditionFailure("only a captured state can be written") }
         let changes = base?.changes(in: captured) ?? [:]
         let file = try store.makeSnapshot(at: position, over: changes.isEmpty ? [] : base?.layers ?? [])
         try file.append(WireWriter.bytes(ofPlain: header))
-        let failure = Mutex<(any Error)?>(nil)
-        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: Self.chunkBytes)) {
-            chunk in
-            guard failure.withLock({ $0 == nil }) else { return }
-            do {
-                try file.append(chunk.bytes + [(chunk.goesOn ? Self.goesOn : 0) | (chunk.isLast ? Self.isLast : 0)])
-            } catch {
-                failure.withLock { $0 = error }
-            }
+        try encode(changes) { chunk in
+            try space?.take(chunk.size)
+            try file.append(chunk.bytes + [(chunk.goesOn ? Self.goesOn : 0) | (chunk.isLast ? Self.isLast : 0)])
         }
-        try captured.write(to: outgoing, changes: changes)
-        if let error = failure.withLock({ $0 }) { throw error }
         try file.finish()
         return (file, SnapshotBase(file.snapshot, of: captured, after: base))
     }

@@ -23,6 +23,7 @@ package final class NodeLog: Sendable {
     package let acceptedLosses: Mutex<Set<String>>
     /// The groups that are about to be hosted, and whose snapshots this release has already been able to decode.
     package let decodedGroups = Mutex<Set<GroupID>>([])
+    package let diskWatch = DiskWatch()
     /// The bytes written since the start, with padding.
     package let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.
@@ -160,6 +161,8 @@ package final class NodeLog: Sendable {
         set { state.withLock { if $0.ending == nil { $0.groups[group] = newValue } } }
     }
 
+    var hostedGroups: [GroupLog] { state.withLock { Array($0.groups.values) } }
+
     // MARK: - Queueing
 
     /// Starts the writing thread unless it runs.
@@ -174,6 +177,7 @@ package final class NodeLog: Sendable {
                 apply((group, { @Sendable in $0.stored.acceptsLoss = false }))
             }
             run(named: "lockstep-log") { try self.write() }
+            if store.disk.space != nil { run(named: "lockstep-space") { try self.diskWatch.run(for: self) } }
         }
         if let ending { throw ending }
     }
@@ -425,6 +429,7 @@ package final class NodeLog: Sendable {
         writes.record(since: start)
         bytesWritten.add(
             max(store.disk.blockBytes, records.reduce(0) { $0 + $1.record.bytes.count }), ordering: .relaxed)
+        diskWatch.note(bytesWritten: bytesWritten.load(ordering: .relaxed))
         guard store.needsSpare, !state.withLock({ exchange(&$0.isFillingSpare, with: true) }) else { return }
         run(named: "lockstep-disk") { [self] in
             try store.makeSpare()
@@ -498,6 +503,7 @@ package final class NodeLog: Sendable {
             return former
         }
         former.watch?.cancel()
+        diskWatch.wake()
         sleeper.wake()
         for group in former.groups.values { group.endSession() }
         for case .change(_, _, let done) in former.queue { done(error) }

@@ -115,11 +115,11 @@ final class DurableCluster: SoakCluster {
         report[.damages] += 1
     }
 
-    /// Fills the first member's disk. That member must end, the others must go on, and it must come back once there is room.
+    /// Fills the first member's disk. That member must be demoted or end, the others must go on, and it must come back once there is room.
     private func fill(_ small: SmallFileSystem) throws {
         try fleet.restore()
         report.tell("The disk of \(names[0]) is filled.")
-        let process = fleet.dismiss(names[0], allowing: [.code(EX_IOERR)])
+        let process = fleet.dismiss(names[0], allowing: [.code(EX_IOERR), FleetWorker.excluded])
         try fleet.wait(for: "The end of \(names[0]) on a full disk") { _ in
             // Again and again, because the member frees room as it cuts its log.
             try small.fill()
@@ -129,6 +129,6 @@ final class DurableCluster: SoakCluster {
         try fleet.settle()
         try small.makeRoom()
         try fleet.restore()
-        if process.status == .code(EX_IOERR) { report[.fullDisks] += 1 }
+        report[.fullDisks] += 1
     }
 }

@@ -1,0 +1,76 @@
+import LockstepFabric
+import LockstepProtocol
+import Synchronization
+
+/// Decides what a node does about members whose disks are nearly full: it asks for a demotion, or refuses growth.
+package final class DiskBoard: Sendable {
+    /// The time after which a decision is made again although no pressure has changed, because the guard may have changed.
+    private static let interval = Duration.milliseconds(100)
+
+    private struct State {
+        var pressures: [UInt64: DiskPressure] = [:]
+        /// The time of the next decision; nil while the poller has yet to make the last decision.
+        var nextDecision: Int64? = .min
+        var complaints = (view: UInt64(0), complaints: Complaints())
+        /// The names of the members because of which growth is refused.
+        var causes: [String] = []
+        var refuseGrowth: (@Sendable (LockstepError?) -> Void)?
+    }
+
+    private let state = Mutex(State())
+
+    /// Sets the function that begins the refusals with an error, and ends them with nil.
+    func onRefusal(_ body: @escaping @Sendable (LockstepError?) -> Void) {
+        state.withLock {
+            $0.refuseGrowth = body
+            $0.causes = []
+        }
+    }
+
+    func complaints(in view: UInt64) -> Complaints {
+        state.withLock { $0.complaints.view == view ? $0.complaints.complaints : Complaints() }
+    }
+
+    /// Takes the pressures that the members publish, and lets the poller with the catalogue decide. Call it at each heartbeat.
+    func note(_ pressures: [UInt64: DiskPressure], at time: Int64, decidingOn poller: Poller) {
+        let isDue = state.withLock { state in
+            guard let next = state.nextDecision else { return false }
+            guard pressures != state.pressures || !pressures.isEmpty && time >= next else { return false }
+            state.pressures = pressures
+            state.nextDecision = nil
+            return true
+        }
+        if isDue { poller.run { [self] in decide(on: pressures, in: $0) } }
+    }
+
+    private func decide(on pressures: [UInt64: DiskPressure], in loop: PollerLoop) {
+        let short = loop.view.members.filter { pressures[$0.incarnation, default: .normal] >= .short }
+        // Equal disks fill at about the same time. A demotion would then only keep the deletions from that member.
+        let dispensable = short.first { member in
+            pressures.count == 1
+                && loop.catalogue.state.mayDemote(
+                    member, isStuck: false, in: loop.view, expected: loop.poller.lags.limits.expectedNodes)
+        }
+        var demotable = PeerSet()
+        if let dispensable, pressures[dispensable.incarnation] == .full { demotable.insert(dispensable.peer) }
+        let causes = dispensable == nil ? short.map(\.name) : []
+        let refuseGrowth = state.withLock { state in
+            state.nextDecision = Self.interval.deadline
+            state.complaints = (loop.view.number, Complaints(observed: demotable, demotable: demotable))
+            return exchange(&state.causes, with: causes) == causes ? nil : state.refuseGrowth
+        }
+        refuseGrowth?(causes.isEmpty ? nil : .diskNearlyFull(on: causes))
+    }
+}
+
+extension LockstepError {
+    fileprivate static func diskNearlyFull(on members: [String]) -> LockstepError {
+        LockstepError(
+            .overloaded,
+            "The disk is nearly full on \(members.joined(separator: ", ")), so durable state cannot grow. Delete data, or make room on that disk."
+        )
+    }
+
+    /// True for a refusal that is due to a disk, and not to memory. Only the code and the message of an error pass between members.
+    package var isDiskNearlyFull: Bool { code == .overloaded && message.contains("The disk is nearly full") }
+}

@@ -1,0 +1,137 @@
+import LockstepLog
+import LockstepProtocol
+import Synchronization
+
+// Only the actor knows what an update has deleted. So the node weighs the state: it encodes the state, and only counts the bytes. A whole
+// snapshot follows if that frees enough space.
+extension GroupLog {
+    /// The last weighing of the state.
+    struct Weighing {
+        /// The index of the weighed state; nil before the first weighing.
+        var index: UInt64?
+        /// The size of the state at its last weighing or snapshot.
+        var bytes = 0
+        /// The time at which the weighing has ended, and its nanoseconds, both with those of the snapshot after it.
+        var end: Int64?
+        var duration: Int64 = 0
+        let hostedAt = now()
+
+        /// Returns true after a pause that leaves weighings 2 % of the time, or a fifth of the time while the disk is tight.
+        func isDue(isTight: Bool) -> Bool {
+            let least: Duration = isTight ? .milliseconds(200) : .seconds(20)
+            return now() >= (end ?? hostedAt) + max(least.nanoseconds, duration * (isTight ? 4 : 50))
+        }
+    }
+
+    /// The least space that is worth a snapshot while the disk has room, and while the disk is tight.
+    private static let gainBytesMin = 4 << 20
+    private static let tightGainBytesMin = 64 << 10
+
+    var weighedBytes: Int { weighing.withLock { $0.bytes } }
+
+    /// The retention after a snapshot that frees space; nil if the program has asked for a history that such a snapshot would not shorten.
+    var retentionWhenFreeing: GroupOptions.SnapshotPolicy.Retention? {
+        switch policy.retention {
+        case .snapshots(...2): .snapshots(1)
+        case .bytes: policy.retention
+        case .snapshots, .age, .everything: nil
+        }
+    }
+
+    private var history: GroupHistory? { node.store.manifest.groups[group.name] }
+
+    /// The size of the largest snapshot that a snapshot for freeing space replaces.
+    private var replaceableBytes: Int {
+        let snapshots = history?.snapshots ?? []
+        return snapshots.suffix(retentionWhenFreeing == .snapshots(1) ? .max : 1).map(\.bytes).max() ?? 0
+    }
+
+    /// Returns false while a weighing from a time on could still find space to free.
+    func wasWeighed(since time: Int64) -> Bool {
+        let last = weighing.withLock { $0 }
+        return retentionWhenFreeing == nil || session == nil || last.index == applied.load(ordering: .relaxed)
+            || last.end.map { $0 - last.duration >= time } == true
+    }
+
+    /// Asks the replica for a weighing, if its state has changed and the last weighing is long enough ago.
+    func requestWeighing(isTight: Bool) {
+        let last = weighing.withLock { $0 }
+        guard retentionWhenFreeing != nil, last.isDue(isTight: isTight) else { return }
+        // A state that was not worth a snapshot while the disk had room may be worth one now.
+        let isWeighed = last.index == applied.load(ordering: .relaxed) && !isWorthFreeing(last.bytes, isTight: isTight)
+        guard !isWeighed, isTight || replaceableBytes >= Self.gainBytesMin else { return }
+        wantsWeighing.store(true, ordering: .relaxed)
+        session?.wake()
+    }
+
+    /// Weighs a state, and calls `writeSnapshot` if that frees enough space and fits. It blocks.
+    func weigh(_ state: LoggedState, at index: UInt64, writeSnapshot: () throws -> Void) throws {
+        let start = now()
+        defer {
+            weighing.withLock {
+                $0.end = now()
+                $0.duration = now() - start
+            }
+            wantsWeighing.store(false, ordering: .relaxed)
+            node.diskWatch.wake()
+        }
+        let isTight = node.diskWatch.pressure > .normal
+        // An update copies a large standard collection while the state is held.
+        guard isTight || !state.hasLargeStandardCollections else { return }
+        let bytes = try state.countBytes()
+        weighing.withLock {
+            $0.index = index
+            $0.bytes = bytes
+        }
+        if isWorthFreeing(bytes, isTight: isTight) { try writeSnapshot() }
+    }
+
+    private func isWorthFreeing(_ stateBytes: Int, isTight: Bool) -> Bool {
+        guard let budget = node.diskWatch.budget, stateBytes + budget.floor <= budget.free else { return false }
+        guard isTight else { return replaceableBytes - stateBytes >= max(stateBytes, Self.gainBytesMin) }
+        let gain = (history?.restartBytes ?? 0) - stateBytes
+        return gain >= max(stateBytes / 16, Self.tightGainBytesMin)
+    }
+
+    /// Queues the removal of the older of the two default snapshots, and of its log. Returns false if there is nothing to remove.
+    func dropOlderSnapshot() -> Bool {
+        guard retentionWhenFreeing == .snapshots(1), let session, isLoaded, !isSuspect, let history,
+            history.snapshots.count > 1
+        else { return false }
+        node.apply((group.name, { @Sendable in $0.keep(.snapshots(1)) }), in: session)
+        return true
+    }
+}
+
+/// The space that one snapshot takes from the reserve while it is written.
+final class SnapshotSpace: Sendable {
+    /// The bytes between two looks at the free space.
+    private static let stepBytes = 1 << 20
+
+    private let log: GroupLog
+    private let mayGiveUp: Bool
+    private let bytes = Atomic(0)
+
+    /// - Parameter mayGiveUp: False for a snapshot that repairs the history. The node cannot go on without such a snapshot.
+    init(for log: GroupLog, mayGiveUp: Bool) {
+        self.log = log
+        self.mayGiveUp = mayGiveUp
+    }
+
+    deinit { log.node.diskWatch.unfinishedBytes.subtract(bytes.load(ordering: .relaxed), ordering: .relaxed) }
+
+    /// Counts bytes that are about to be written. Throws `overloaded` if they would take the last space from the log.
+    func take(_ count: Int) throws(LockstepError) {
+        let watch = log.node.diskWatch
+        watch.unfinishedBytes.add(count, ordering: .relaxed)
+        let (before, after) = bytes.add(count, ordering: .relaxed)
+        guard mayGiveUp, after / Self.stepBytes > before / Self.stepBytes, let floor = watch.budget?.floor,
+            let free = log.node.store.disk.space?.freeBytes, free < floor
+        else { return }
+        log.weighing.withLock { $0.bytes = max($0.bytes, after) }
+        throw LockstepError(
+            .overloaded,
+            "The snapshot of \"\(log.group)\" does not fit into \"\(log.node.store.disk.path)\". Delete data, or make room on that disk."
+        )
+    }
+}

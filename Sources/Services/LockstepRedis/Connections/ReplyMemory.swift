@@ -1,0 +1,88 @@
+import Lockstep
+import NIOCore
+
+/// Keeps the replies to reads within the memory of a node's container. A large read waits until the other large replies are sent.
+@RedisLoop
+final class ReplyMemory {
+    /// The size of a reply that never waits.
+    private static let smallBytes = 64 << 10
+    /// The unsent bytes whose end is not worth a wait.
+    private static let negligibleBytes = 1 << 20
+    /// The copies of a reply at its peak, if it is made on the socket's thread, and if it comes from a shard.
+    private static let localCopies = 3
+    private static let remoteCopies = 8
+    private static let pollInterval = TimeAmount.milliseconds(5)
+    /// The time for which a client may read nothing of its replies while other reads wait for their memory.
+    private static let stallMax = TimeAmount.seconds(2)
+    /// The longest wait of a read.
+    static let waitMax = TimeAmount.seconds(30)
+
+    private struct Waiter {
+        /// A size that the reply is known to exceed.
+        let bytes: Int
+        let deadline: NIODeadline
+        let resume: () -> Void
+    }
+
+    private let node: Node
+    /// The memory of a container beyond the node's memory limit; nil without such a limit.
+    private let reserveBytes: Int?
+    private var unsentBytes = 0
+    /// The connections with unsent bytes, each with the time at which it has last got rid of some.
+    private var senders: [ObjectIdentifier: (connection: Connection, progress: NIODeadline)] = [:]
+    private var waiters: [Waiter] = []
+
+    init(of node: Node, memoryLimit: Int?) {
+        self.node = node
+        reserveBytes = memoryLimit.map { $0 / 4 }
+    }
+
+    /// The most bytes that a reply from the socket's thread may have now; nil without a memory limit.
+    var localBytesMax: Int? {
+        guard let reserveBytes else { return nil }
+        // The server closes a connection if all buffers together exceed the reserve.
+        let buffers = reserveBytes - reserveBytes / 8 - unsentBytes
+        return max(
+            Self.smallBytes, min(buffers, (freeBytes(beside: reserveBytes) - 2 * unsentBytes) / Self.localCopies))
+    }
+
+    /// The most bytes that a reply from a shard may have now; nil without a memory limit.
+    var remoteBytesMax: Int? {
+        reserveBytes.map { max(Self.negligibleBytes, freeBytes(beside: $0) / Self.remoteCopies) }
+    }
+
+    private func freeBytes(beside reserve: Int) -> Int { reserve + min(node.spareMemoryBytes, 4 * reserve) }
+
+    /// True if ``localBytesMax`` will rise when the clients have read their replies.
+    var isWorthWaiting: Bool { unsentBytes > Self.negligibleBytes }
+
+    /// Notes that the unsent bytes of a connection have changed.
+    func noteUnsent(_ change: Int, of connection: Connection) {
+        guard reserveBytes != nil else { return }
+        unsentBytes += change
+        let id = ObjectIdentifier(connection)
+        guard change < 0 || senders[id] == nil else { return }
+        senders[id] = connection.unsentBytes > 0 ? (connection, .now()) : nil
+    }
+
+    /// Calls `resume` when a reply of more than some bytes is worth another attempt, and at the latest at a deadline.
+    func wait(forMoreThan bytes: Int, until deadline: NIODeadline, resume: @escaping () -> Void) {
+        add(Waiter(bytes: bytes, deadline: deadline, resume: resume))
+    }
+
+    private func add(_ waiter: Waiter) {
+        if waiters.isEmpty { _ = RedisLoop.schedule(at: .now() + Self.pollInterval) { self.poll() } }
+        waiters.append(waiter)
+    }
+
+    private func poll() {
+        for waiter in exchange(&waiters, with: []) {
+            // Each attempt builds the reply up to its limit, so a little more room is no reason for an attempt.
+            let hasRoom = localBytesMax.map { $0 > waiter.bytes * 3 / 2 } ?? true
+            if hasRoom || !isWorthWaiting || .now() >= waiter.deadline { waiter.resume() } else { add(waiter) }
+        }
+        guard !waiters.isEmpty else { return }
+        let stalled = senders.values.filter { .now() > $0.progress + Self.stallMax }.map(\.connection)
+        stalled.filter { $0.unsentBytes > Self.smallBytes }.max { $0.unsentBytes < $1.unsentBytes }?.close()
+    }
+}

@@ -1,0 +1,96 @@
+"""The peak memory of a store's nodes stays within their containers. These tests need a release build."""
+
+import os
+import re
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from harness.processes import Process
+from harness.programs import LOCKSTEP
+from harness.store import NODES, Store, start_mount
+
+MB = 10**6
+CONTAINER = 400 * MB
+VALUE = os.urandom(10_000)
+
+
+class LimitedStore(Store):
+    def settings(self, node):
+        return super().settings(node) | {"LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5), "LOCKSTEP_LAG_LIMIT": "10s"}
+
+    def peak(self):
+        """Returns the most memory that any of the running nodes has had."""
+        texts = [Path(f"/proc/{self.processes[node].pid}/status").read_text() for node in NODES]
+        return max(int(re.search(r"VmHWM:\s*(\d+)", text)[1]) * 1024 for text in texts)
+
+
+def pairs(megabyte):
+    return [word for number in range(100) for word in (f"{megabyte}:{number}", VALUE)]
+
+
+def fill(client, megabytes):
+    assert {client("MSET", *pairs(megabyte)) for megabyte in range(megabytes)} == {"OK"}
+
+
+@pytest.mark.parametrize("add, count, elements", [("RPUSH", "LLEN", 40_000), ("HSET", "HLEN", 20_000)])
+def test_snapshots_and_a_restart_of_one_huge_value(add, count, elements):
+    with LimitedStore() as store:
+        client = store.connect(0)
+        # With further keys, the last snapshot is a delta.
+        client("MSET", *range(4000))
+        for megabyte in range(200):
+            client(add, "huge", *pairs(megabyte))
+        for key in "ab":
+            assert client("SET", key, 1) == client("SAVE") == "OK"
+        assert store.peak() < CONTAINER
+        store.kill(*NODES)
+        store.start_all()
+        assert store.connect(0)(count, "huge") == elements
+        assert store.peak() < CONTAINER
+
+
+def test_a_node_that_returns_after_an_exclusion():
+    with LimitedStore() as store:
+        client = store.connect(0)
+        fill(client, 200)
+        os.kill(store.processes[2].pid, signal.SIGSTOP)
+        fill(client, 90)
+        os.kill(store.processes[2].pid, signal.SIGCONT)
+        store.start_all()
+        assert store.peak() < CONTAINER
+
+
+@pytest.mark.parametrize("shards", [1, 4])
+def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(shards):
+    with LimitedStore(f"--shards={shards}") as store, ThreadPoolExecutor(30) as pool:
+        client = store.connect(0)
+        fill(client, 190)
+        for _ in range(20):
+            client("RPUSH", "list", *[VALUE] * 100)
+        deaf = store.connect(0)
+        deaf.send(*[["LRANGE", "list", 0, -1]] * 20)
+        assert all(pool.map(lambda _: store.connect(0)("LRANGE", "list", 0, -1) == [VALUE] * 2000, range(30)))
+        keys = [key for megabyte in range(190) for key in pairs(megabyte)[::2]]
+        assert "in parts" in client("MGET", *keys)
+        assert store.peak() < CONTAINER
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_the_past_is_refused_if_a_second_copy_of_the_files_does_not_fit(tmp_path):
+    present, past = tmp_path / "present", tmp_path / "past"
+    present.mkdir()
+    past.mkdir()
+    with LimitedStore() as store:
+        store.processes["present"] = start_mount(store, present)
+        for name in range(17):
+            (present / str(name)).write_bytes(VALUE * 1000)
+        mount = Process([LOCKSTEP, "mount", past, "--cluster", store.cluster, "--at", f"@{int(time.time()) + 1}"], {}, store.path("past.log"))
+        store.processes["past"] = mount
+        assert mount.wait(timeout=90) != 0 and "a second copy" in store.path("past.log").read_text()
+        assert store.connect(0)("SET", "a", 1) == "OK"
+        assert store.peak() < CONTAINER
