@@ -82,7 +82,7 @@ extension ReplicatedMapProtocol {
     }
 
     /// Returns the key of an entry.
-    public static func key(of element: Element, at offset: Int) -> Key { element.key }
+    @inlinable public static func key(of element: Element, at offset: Int) -> Key { element.key }
 
     /// Encodes keys and values in turn, for encoders other than Lockstep's.
     public func encode(to encoder: any Encoder) throws {

@@ -138,7 +138,7 @@ extension ReplicatedSet: StateCollection {
     }
 
     /// Returns an element, which is its own key.
-    public static func key(of element: Element, at offset: Int) -> Element { element }
+    @inlinable public static func key(of element: Element, at offset: Int) -> Element { element }
 
     /// Writes one element for a snapshot.
     @inlinable

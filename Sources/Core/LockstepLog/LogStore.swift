@@ -209,6 +209,9 @@ package final class LogStore: Sendable {
         }
     }
 
+    /// False if a further segment would fill the disk. The node goes on with its present segment then.
+    package var hasRoomForSpare: Bool { disk.space.map { $0.freeBytes > segmentBytes + segmentBytes / 8 } ?? true }
+
     /// Fills a file for a later segment with zeros. Reserving its space would leave a second flush to each commit.
     package func makeSpare() throws(LogError) {
         let pin = pinNewFile(Self.segmentPrefix)

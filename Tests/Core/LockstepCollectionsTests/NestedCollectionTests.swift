@@ -123,6 +123,19 @@ struct NestedCollectionTests {
         #expect((1..<300).contains(most))
     }
 
+    @Test("A reader never has to join the chunks of two long entries")
+    func boundaries() throws {
+        var writer = StateWriter()
+        writer.write(ReplicatedArray([list, list, list]), named: "lists")
+        let ends = Atomic(0)
+        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: 1 << 16)) {
+            if !$0.goesOn { ends.add(1, ordering: .relaxed) }
+        }
+        try writer.finish().write(to: outgoing)
+        let count = ends.load(ordering: .relaxed)
+        #expect(count == 4)
+    }
+
     @Test("A restart merges deltas whose long entries were kept, replaced and added")
     func deltas() async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in

@@ -58,7 +58,7 @@ def test_full_disks_refuse_growth_also_after_a_restart_until_data_is_deleted(sha
     with SmallStore([200] * 3, f"--shards={shards}") as store:
         client = store.connect(0)
         keys = fill(client)
-        assert len(keys) * len(VALUE) > 60 * MIB
+        assert len(keys) * len(VALUE) > 50 * MIB
         # Refused values would fill the log.
         replies = [client("SET", f"more {number}", VALUE) for number in range(1000)]
         assert sum(isinstance(reply, Error) for reply in replies) > 900
@@ -68,8 +68,42 @@ def test_full_disks_refuse_growth_also_after_a_restart_until_data_is_deleted(sha
         client = store.connect(1)
         assert all(client("GET", key) == VALUE for key in keys)
         assert client("DEL", *keys[::2]) == len(keys[::2])
-        until(lambda: all(client("SET", key, VALUE) == "OK" for key in keys[::8]), "the store takes writes again")
+        until(lambda: all(client("SET", key, VALUE) == "OK" for key in keys[::8]), "the store takes writes again", 30)
         assert store.is_whole()
+
+
+def test_refused_scripts_cannot_fill_the_disks_through_the_log():
+    with SmallStore([128] * 3) as store:
+        client = store.connect(0)
+        fill(client)
+        for _ in range(600):
+            client("EVAL", "return redis.call('RPUSH', KEYS[1], ARGV[1])", 1, "jobs", VALUE)
+        assert client("FLUSHALL") == "OK"
+        until(lambda: client("SET", "a", 1) == "OK", "the store takes writes again", 30)
+        assert store.is_whole()
+
+
+def test_refused_commands_write_nothing_when_another_program_has_taken_the_reserve():
+    with SmallStore([160] * 3) as store:
+        client = store.connect(0)
+        fill(client)
+        for node in NODES:
+            (store.path(node) / "filler").write_bytes(bytes(shutil.disk_usage(store.path(node)).free - 30 * MIB))
+        until(lambda: client("SET", "a", 1) != "OK", "growth is refused")
+        assert all(client("SET", "a", 1).startswith("OOM") for _ in range(10_000))
+        assert client("FLUSHALL") == "OK"
+        until(lambda: client("SET", "a", 1) == "OK", "the store takes writes again", 30)
+
+
+def test_a_node_with_a_small_disk_returns_although_it_has_missed_more_log_than_fits():
+    with SmallStore([1000, 1000, 140]) as store:
+        client = store.connect(0)
+        for number in range(600):
+            client("SET", number % 100, VALUE)
+            if number == 100:
+                store.kill(2)
+        store.start_all()
+        assert store.connect(2)("DBSIZE") == 100
 
 
 def test_overwriting_a_small_state_never_fills_small_disks():
@@ -82,12 +116,12 @@ def test_overwriting_a_small_state_never_fills_small_disks():
 
 @pytest.mark.parametrize("remedy", ["deleted data", "a larger disk"])
 def test_a_node_whose_disk_alone_is_full_is_demoted_and_returns(remedy):
-    with SmallStore([1000, 1000, 160]) as store:
+    with SmallStore([1000, 1000, 128]) as store:
         client = store.connect(0)
-        assert {client("SET", key, VALUE) for key in range(480)} == {"OK"}
+        assert {client("SET", key, VALUE) for key in range(240)} == {"OK"}
         until(lambda: "its disk lacks" in store.log(2), "the node fails its probation")
         if remedy == "deleted data":
-            client("DEL", *range(10, 480))
+            client("DEL", *range(10, 240))
         else:
             run("mount -o remount,size=1000m", store.path(2))
         assert connect_when_serving(store.ports[2])("GET", 9) == VALUE

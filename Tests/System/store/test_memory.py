@@ -53,6 +53,25 @@ def test_snapshots_and_a_restart_of_one_huge_value(add, count, elements):
         assert store.peak() < CONTAINER
 
 
+def test_a_restart_with_many_lists_that_are_each_longer_than_a_chunk():
+    with LimitedStore() as store:
+        client = store.connect(0)
+        for key in range(400):
+            client("RPUSH", key, *[VALUE] * 50)
+        client("SAVE")
+        store.kill(0)
+        store.start_all()
+        assert store.peak() < CONTAINER
+
+
+def test_a_value_whose_copies_do_not_fit_is_refused():
+    with LimitedStore() as store:
+        client = store.connect(0)
+        fill(client, 190)
+        assert client("SET", "large", VALUE * 3500).startswith("OOM")
+        assert store.peak() < CONTAINER
+
+
 def test_a_node_that_returns_after_an_exclusion():
     with LimitedStore() as store:
         client = store.connect(0)

@@ -1,24 +1,16 @@
 /// One of the ``DeferredCollections``, which can be encoded an element at a time.
 package struct DeferredCollection {
-    private let collection: any StateCollection
-    private let elementWriter: StateCollection.ElementWriter
+    let type: any StateCollection.Type
+    let count: Int
+    let elementWriter: StateCollection.ElementWriter
+    /// A writer of only the key of an element.
+    let keyWriter: StateCollection.ElementWriter
     /// The ``WireWriter/depth`` and the ``WireWriter/calls`` of the elements, whose limits the reader checks too.
-    private let nesting: (depth: Int, calls: Int)
-
-    init(
-        _ collection: any StateCollection, _ elementWriter: @escaping StateCollection.ElementWriter,
-        in writer: borrowing WireWriter
-    ) {
-        self.collection = collection
-        self.elementWriter = elementWriter
-        nesting = (writer.depth + 1, writer.calls)
-    }
-
-    private var tag: WireTag { type(of: collection).shape.tag }
+    let nesting: (depth: Int, calls: Int)
 
     package func writeHead(to writer: inout WireWriter) throws {
         guard nesting.depth <= WireLimit.depth else { throw WireWriter.tooDeep }
-        writer.writeHead(tag, count: collection.count)
+        writer.writeHead(type.shape.tag, count: count)
     }
 
     package func writeElement(at offset: Int, to writer: inout WireWriter) throws {
@@ -31,37 +23,34 @@ package struct DeferredCollection {
         try elementWriter(offset, &writer)
     }
 
-    /// Visits the offsets of the elements in the order in which the encoding has them.
-    package func forEachOffset(_ body: (Int) throws -> Void) throws {
-        if tag == .array { try (0..<collection.count).forEach(body) } else { try collection.forEachOffsetByKey(body) }
+    /// Visits the offsets of the elements; if `sorted`, in the order in which the encoding has them.
+    package func forEachOffset(sorted: Bool, _ body: (Int) throws -> Void) throws {
+        if sorted, type.shape.tag != .array { try forEachOffsetByKey(body) } else { try (0..<count).forEach(body) }
     }
-}
 
-extension StateCollection {
     /// Visits the offsets in ascending order of the encoded keys.
     ///
     /// This is a sample sort. It needs one byte for each element, and the keys of one bucket at a time.
-    fileprivate func forEachOffsetByKey(_ body: (Int) throws -> Void) throws {
-        let keyWriter = WireElementWriter<Key>()
+    private func forEachOffsetByKey(_ body: (Int) throws -> Void) throws {
         var writer = WireWriter()
-        func key(of element: Element, at offset: Int) throws -> EncodedKey {
+        func key(at offset: Int) throws -> EncodedKey {
             writer.removeAll()
-            try keyWriter.write(Self.key(of: element, at: offset), to: &writer)
+            try keyWriter(offset, &writer)
             return EncodedKey(bytes: writer.bytes, offset: offset)
         }
         func sortedKeys(at offsets: [Int]) throws -> [EncodedKey] {
             try DeferredCollections.$current.withValue(nil) {
-                try offsets.map { try key(of: element(at: $0), at: $0) }.sorted()
+                try offsets.map(key).sorted()
             }
         }
-        let bucketCount = Swift.min(Int(UInt8.max), Int(Double(count).squareRoot()))
+        let bucketCount = min(Int(UInt8.max), Int(Double(count).squareRoot()))
         let bounds = try sortedKeys(at: (1..<bucketCount).map { $0 * count / bucketCount })
         let buckets = try DeferredCollections.$current.withValue(nil) {
-            try enumerated().map { UInt8(try key(of: $1, at: $0).rank(among: bounds)) }
+            try (0..<count).map { UInt8(try key(at: $0).rank(among: bounds)) }
         }
         for bucket in 0..<UInt8(bucketCount) {
             let keys = try sortedKeys(at: buckets.indices.filter { buckets[$0] == bucket })
-            guard zip(keys, keys.dropFirst()).allSatisfy(<) else { throw WireError.ambiguous(type: "\(Self.self)") }
+            guard zip(keys, keys.dropFirst()).allSatisfy(<) else { throw WireError.ambiguous(type: "\(type)") }
             for key in keys { try body(key.offset) }
         }
     }

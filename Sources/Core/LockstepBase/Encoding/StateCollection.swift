@@ -81,14 +81,19 @@ extension StateCollection {
     /// Returns a writer that the compiler specializes for the caller's types. It is fastest for ascending offsets from 0 on.
     @inlinable
     public func makeElementWriter() -> ElementWriter {
+        makeWriter { element, _, writer in try Self.write(element, to: &writer) }
+    }
+
+    @inlinable
+    func makeWriter(_ write: @escaping (Element, _ offset: Int, inout WireWriter) throws -> Void) -> ElementWriter {
         var elements = makeIterator()
         var nextOffset = 0
         return { offset, writer in
             guard offset == nextOffset, let next = elements.next() else {
-                return try Self.write(element(at: offset), to: &writer)
+                return try write(element(at: offset), offset, &writer)
             }
             nextOffset += 1
-            try Self.write(next, to: &writer)
+            try write(next, offset, &writer)
         }
     }
 
@@ -96,12 +101,14 @@ extension StateCollection {
     @inlinable
     public func write(to writer: inout WireWriter) throws {
         guard !writer.unifiesNaN else { return try [UInt64(count), digest].write(to: &writer) }
-        try write(to: &writer, by: makeElementWriter())
+        try write(to: &writer, by: makeElementWriter()) { makeWriter { try $2.write(Self.key(of: $0, at: $1)) } }
     }
 
     /// Writes all elements, or leaves them to the ``DeferredCollections`` of a snapshot.
     @usableFromInline
-    func write(to writer: inout WireWriter, by writeElement: @escaping ElementWriter) throws {
+    func write(
+        to writer: inout WireWriter, by writeElement: @escaping ElementWriter, makeKeyWriter: () -> ElementWriter
+    ) throws {
         guard let deferred = DeferredCollections.current else {
             _ = try write(to: &writer, within: .max, by: writeElement)
             return
@@ -110,7 +117,10 @@ extension StateCollection {
         let number = deferred.count
         if try write(to: &writer, within: DeferredCollections.longBytes, by: writeElement) { return }
         writer.truncate(to: start)
-        deferred.add(DeferredCollection(self, writeElement, in: writer), as: number, to: &writer)
+        let collection = DeferredCollection(
+            type: Self.self, count: count, elementWriter: writeElement, keyWriter: makeKeyWriter(),
+            nesting: (writer.depth + 1, writer.calls))
+        deferred.add(collection, as: number, to: &writer)
     }
 
     /// Returns false, and leaves the encoding incomplete, as soon as the elements exceed some bytes.

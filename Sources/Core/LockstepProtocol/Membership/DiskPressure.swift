@@ -7,14 +7,17 @@ package enum DiskPressure: UInt64, Sendable, Comparable {
     case short
     /// The state must not grow on this node, which has nothing more to free.
     case full
+    /// The log must not grow on this node, not even by deletions.
+    case exhausted
 
     package static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 }
 
 extension MembershipMachine {
-    /// Publishes the pressure on this node's disk.
-    package mutating func note(_ pressure: DiskPressure) {
-        if pressure != own.reader.diskPressure { own.write(pressure.rawValue, at: layout.diskPressure) }
+    /// The pressure on this node's disk, as the other members see it.
+    package var diskPressure: DiskPressure {
+        get { own.reader.diskPressure }
+        set { if newValue != diskPressure { own.write(newValue.rawValue, at: layout.diskPressure) } }
     }
 
     /// The pressure of each member whose pressure is not normal, by incarnation.

@@ -113,15 +113,17 @@ extension ShardUpdate {
             let maps = captureMaps()
             let hasOlderForms = shard.keyedMaps.hasOlderForms(at: system.context.level)
             return { [outgoing, ownSpareBytes = system.spareMemoryBytes] in
-                func canConvert() -> Bool { !hasOlderForms || maps.canConvert(slots, by: outgoing) }
+                func verdictOnForms() -> SlotCheck {
+                    !hasOlderForms || maps.canConvert(slots, by: outgoing) ? .passed : .failed
+                }
                 // Most slots need so little memory that no member has to be asked.
-                if maps.check(slots, within: 0).obstacle == nil { return (canConvert() ? .passed : .failed, nil) }
+                if maps.check(slots, within: 0).obstacle == nil { return (verdictOnForms(), nil) }
                 let usableBytes = members?.waitForUsableBytes() ?? ownSpareBytes
                 let work = maps.check(slots, within: usableBytes)
-                guard work.obstacle == nil, canConvert() else { return (.failed, nil) }
-                guard let members, let largest = work.largest else { return (.passed, nil) }
+                guard work.obstacle == nil else { return (.failed, nil) }
+                guard let members, let largest = work.largest else { return (verdictOnForms(), nil) }
                 let memory = members.reserve(largest.memoryBytes, of: usableBytes)
-                return (memory == nil ? .failed : .passed, memory)
+                return (memory == nil ? .failed : verdictOnForms(), memory)
             }
         }
         return PartReceipt(

@@ -6,6 +6,19 @@ final class Connections: Sendable {
     /// The error for a connection beyond the limit.
     struct TooMany: Error {}
 
+    /// The memory for a batch above ``responseBytesMax``, until this object is released.
+    final class Permit: Sendable {
+        private let bytes: Int
+        private let connections: Connections
+
+        fileprivate init(bytes: Int, of connections: Connections) {
+            self.bytes = bytes
+            self.connections = connections
+        }
+
+        deinit { connections.state.withLock { $0.permittedBytes -= bytes } }
+    }
+
     private struct Entry {
         let connection: Connection
         /// The bytes of the connection's requests, or of its response.
@@ -17,12 +30,16 @@ final class Connections: Sendable {
         var entries: [ObjectIdentifier: Entry] = [:]
         /// The bytes of all entries together.
         var bytes = 0
+        var permittedBytes = 0
     }
 
     /// The bounds of ``responseBytesMax``. A smaller response wastes round trips, and a larger response delays other connections.
     private static let responseSizes = (64 << 10)...(4 << 20)
     /// The number of copies of a response that are allowed for, on its way from the replica to the socket.
     private static let copiesPerResponse = 8
+    /// The longest wait for a permit, which is well below the time limit of a client's request, and the pause between two attempts.
+    private static let permitWaitMax = Duration.seconds(5)
+    private static let permitPause = Duration.milliseconds(5)
 
     private let countMax: Int
     private let bytesMax: Int
@@ -38,6 +55,21 @@ final class Connections: Sendable {
         let count = state.withLock { max(1, $0.entries.count) }
         let share = bytesMax / (Self.copiesPerResponse * count)
         return min(max(share, Self.responseSizes.lowerBound), Self.responseSizes.upperBound)
+    }
+
+    /// Waits until few large batches are on their way to their clients. Returns nil after a long wait.
+    func waitForPermit(bytes: Int) async throws -> Permit? {
+        let deadline = ContinuousClock.now + Self.permitWaitMax
+        while .now < deadline {
+            let isGranted = state.withLock { state in
+                guard state.permittedBytes <= bytesMax / Self.copiesPerResponse else { return false }
+                state.permittedBytes += bytes
+                return true
+            }
+            if isGranted { return Permit(bytes: bytes, of: self) }
+            try await Task.sleep(for: Self.permitPause)
+        }
+        return nil
     }
 
     /// Counts a connection until its channel closes.

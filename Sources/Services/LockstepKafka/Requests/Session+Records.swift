@@ -150,15 +150,32 @@ extension Session {
     /// Reads batches, and reads again as records arrive, until the results have `bytesMin` bytes or an error, or the wait is over.
     private func read(_ fetches: [Fetch], bytesMin: Int, bytesMax: Int, waitMs: Int) async throws -> [PartitionResult] {
         try await broker.arrivals.watching(fetches.map(\.partition), milliseconds: waitMs) { arrivals in
-            var results = try await log.fetch(fetches, bytesMax: bytesMax)
+            var results = try await fetchWithinMemory(fetches, bytesMax: bytesMax, from: log)
             while true {
                 let byteCount = results.reduce(0) { $0 + $1.bytes.count }
                 let isComplete = byteCount >= bytesMin || results.contains { $0.error != nil }
                 guard !isComplete, await arrivals.next() != nil else { return results }
                 if byteCount > 0 { try await Task.sleep(for: Self.refetchPause) }
                 // This node's replica has published the arrival, so it has the new records.
-                results = try await log.reading(.local).fetch(fetches, bytesMax: bytesMax)
+                results = try await fetchWithinMemory(fetches, bytesMax: bytesMax, from: log.reading(.local))
             }
+        }
+    }
+
+    /// Reads batches. A batch above the connection's share of the memory waits for its turn, and is left to the next request after a long wait.
+    private func fetchWithinMemory(_ fetches: [Fetch], bytesMax: Int, from log: StreamLog.Handle) async throws
+        -> [PartitionResult]
+    {
+        var fetches = fetches
+        var batchBytesMax = max(bytesMax, broker.connections.responseBytesMax)
+        while true {
+            for index in fetches.indices { fetches[index].batchBytesMax = batchBytesMax }
+            let results = try await log.fetch(fetches, bytesMax: bytesMax)
+            guard let bytes = results.compactMap(\.withheldBytes).first else { return results }
+            batchPermit = nil
+            batchPermit = try await broker.connections.waitForPermit(bytes: bytes)
+            guard batchPermit != nil else { return results }
+            batchBytesMax = bytes
         }
     }
 

@@ -34,6 +34,8 @@ final class Session {
     var lostGroup: String?
 
     var log: StreamLog.Handle { broker.streams.log.reading(.leased) }
+    /// The memory of a large batch in the present response.
+    var batchPermit: Connections.Permit?
 
     init(_ connection: Connection, _ broker: Broker) {
         self.connection = connection
@@ -107,6 +109,7 @@ final class Session {
     }
 
     private func answer(_ request: Request, _ api: API) async throws {
+        defer { batchPermit = nil }
         var staysOpen = true
         switch api {
         // `answerProduce` takes these requests.

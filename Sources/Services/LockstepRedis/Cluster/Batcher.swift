@@ -25,7 +25,9 @@ struct Caller: Sendable {
             do {
                 return try await call()
             } catch let error as LockstepError {
-                let mayRepeat = error.isTemporaryRefusal || (isRepeatable && error.isUnavailable)
+                // A disk refuses deletions only until its next snapshot.
+                let mayRepeat =
+                    error.isTemporaryRefusal || error.isDiskNearlyFull || (isRepeatable && error.isUnavailable)
                 guard mayRepeat, .now() < start + Self.holdMax else { throw error }
                 try await Task.sleep(for: Self.retryPause)
                 if let connection, connection.hasGivenUp(since: start, wasRefused: true) {

@@ -21,6 +21,9 @@ final class Dispatcher {
     private static let requestOverheadBytes = 64
     /// The number of writing clients from which they share their syncs with each other.
     private static let manyWriters = 4
+    /// The size from which a request is compared with the free memory, and the copies that such a request has at its peak.
+    private static let largeRequestBytes = 1 << 20
+    private static let copiesPerRequest = 6
 
     /// The batches for one shard.
     private struct Lanes {
@@ -93,6 +96,18 @@ final class Dispatcher {
         return positions.allSatisfy { reader.owner(of: $0) == owner } ? .shard(owner) : .keys(positions)
     }
 
+    /// Returns the shards that are believed to have the keys of a route.
+    func shards(on route: Route) -> Set<Int> {
+        switch route {
+        case .shard(let index): [index]
+        case .keys(let positions): Set(positions.map(reader.owner))
+        }
+    }
+
+    func hasReplica(of shard: Int) -> Bool {
+        shards[shard]?.replicas.contains { $0.name == node.configuration.name } == true
+    }
+
     func shard(_ index: Int) async throws -> CommandRunner.Shard {
         if let shard = shards[index] { return shard }
         let shard = try await runner.shard(index)
@@ -107,7 +122,7 @@ final class Dispatcher {
         defer { isTakingSnapshots = false }
         for index in activeShards.sorted() where runner.isDurable {
             let shard = try await shard(index)
-            if shard.replicas.contains(where: { $0.name == node.configuration.name }) { try await shard.takeSnapshot() }
+            if hasReplica(of: index) { try await shard.takeSnapshot() }
         }
     }
 
@@ -139,7 +154,7 @@ final class Dispatcher {
                 let bytes = Self.size(of: request)
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
-                return try await update(of: 1) { [runner] refusal in
+                return try await update([request]) { [runner] refusal in
                     try await withdrawing(for: [caller]) {
                         try await runner.run(request, with: keys, after: refusal)
                     }
@@ -158,7 +173,7 @@ final class Dispatcher {
         // One batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
             [unowned self] requests, callers in
-            try await update(of: requests.count) { refusal in
+            try await update(requests) { refusal in
                 // The wait for the result must outlast a cancellation, because the other callers need it.
                 try await withdrawing(for: callers) { try await shard.begin(requests, after: refusal) }
                     .value
@@ -176,19 +191,38 @@ final class Dispatcher {
     }
 
     /// Makes an update. If the node lacks memory or disk space, makes the update again in the form that refuses only growth.
-    private func update(of requestCount: Int, _ call: @RedisLoop (_ refusal: LockstepError?) async throws -> [Response])
+    private func update(
+        _ requests: [Request], _ call: @RedisLoop (_ refusal: LockstepError?) async throws -> [Response]
+    )
         async throws
         -> [Response]
     {
         try checkContact()
-        writerCount += requestCount
-        defer { writerCount -= requestCount }
+        if lacksMemory(for: requests), let responses = Self.refuse(requests, lackingDisk: false) { return responses }
+        writerCount += requests.count
+        defer { writerCount -= requests.count }
         return try await runner.withPreparedShards {
             do {
                 return try await call(nil)
             } catch let error as LockstepError where error.code == .overloaded {
+                if let responses = Self.refuse(requests, lackingDisk: error.isDiskNearlyFull) { return responses }
                 return try await call(error)
             }
         }
+    }
+
+    /// Returns true for a request whose copies on their way to the log would not fit into the node's container.
+    private func lacksMemory(for requests: [Request]) -> Bool {
+        // A large request has a batch of its own.
+        guard let bytes = requests.first?.commands.byteCount, bytes > Self.largeRequestBytes,
+            let free = node.freeContainerBytes
+        else { return false }
+        return bytes * Self.copiesPerRequest > free
+    }
+
+    /// Returns nil unless the requests have only commands that let the data grow.
+    private static func refuse(_ requests: [Request], lackingDisk: Bool) -> [Response]? {
+        let responses = requests.compactMap { $0.refusedResponse(lackingDisk: lackingDisk) }
+        return responses.count == requests.count ? responses : nil
     }
 }

@@ -8,7 +8,7 @@ final class ReplyMemory {
     private static let smallBytes = 64 << 10
     /// The unsent bytes whose end is not worth a wait.
     private static let negligibleBytes = 1 << 20
-    /// The copies of a reply at its peak, if it is made on the socket's thread, and if it comes from a shard.
+    /// The copies of a reply at its peak, if it comes from one replica of this node, and otherwise.
     private static let localCopies = 3
     private static let remoteCopies = 8
     private static let pollInterval = TimeAmount.milliseconds(5)
@@ -37,28 +37,29 @@ final class ReplyMemory {
         reserveBytes = memoryLimit.map { $0 / 4 }
     }
 
-    /// The most bytes that a reply from the socket's thread may have now; nil without a memory limit.
+    var isLimited: Bool { reserveBytes != nil }
+
+    /// The most bytes that a reply from a replica of this node may have now; nil without a memory limit.
     var localBytesMax: Int? {
-        guard let reserveBytes else { return nil }
+        guard let reserveBytes, let free = node.freeContainerBytes else { return nil }
         // The server closes a connection if all buffers together exceed the reserve.
         let buffers = reserveBytes - reserveBytes / 8 - unsentBytes
         return max(
-            Self.smallBytes, min(buffers, (freeBytes(beside: reserveBytes) - 2 * unsentBytes) / Self.localCopies))
+            Self.smallBytes, min(buffers, (free - 2 * unsentBytes) / Self.localCopies))
     }
 
-    /// The most bytes that a reply from a shard may have now; nil without a memory limit.
-    var remoteBytesMax: Int? {
-        reserveBytes.map { max(Self.negligibleBytes, freeBytes(beside: $0) / Self.remoteCopies) }
+    /// The most bytes that a reply may have now if it is encoded on its way, or cannot wait for its turn; nil without a memory limit.
+    func remoteBytesMax(fromEachOf shards: Int) -> Int? {
+        guard isLimited, let free = node.freeContainerBytes else { return nil }
+        return max(Self.negligibleBytes, free / (Self.remoteCopies * max(1, shards)))
     }
-
-    private func freeBytes(beside reserve: Int) -> Int { reserve + min(node.spareMemoryBytes, 4 * reserve) }
 
     /// True if ``localBytesMax`` will rise when the clients have read their replies.
     var isWorthWaiting: Bool { unsentBytes > Self.negligibleBytes }
 
     /// Notes that the unsent bytes of a connection have changed.
     func noteUnsent(_ change: Int, of connection: Connection) {
-        guard reserveBytes != nil else { return }
+        guard isLimited else { return }
         unsentBytes += change
         let id = ObjectIdentifier(connection)
         guard change < 0 || senders[id] == nil else { return }
@@ -66,8 +67,13 @@ final class ReplyMemory {
     }
 
     /// Calls `resume` when a reply of more than some bytes is worth another attempt, and at the latest at a deadline.
-    func wait(forMoreThan bytes: Int, until deadline: NIODeadline, resume: @escaping () -> Void) {
-        add(Waiter(bytes: bytes, deadline: deadline, resume: resume))
+    func wait(for connection: Connection, above bytes: Int, until deadline: NIODeadline, resume: @escaping () -> Void) {
+        connection.readsAllInput = true
+        let waiter = Waiter(bytes: bytes, deadline: deadline) {
+            connection.readsAllInput = false
+            resume()
+        }
+        add(waiter)
     }
 
     private func add(_ waiter: Waiter) {

@@ -59,12 +59,8 @@ extension Session {
         guard count == 0, reader.hasLackedMemory, let bytesMax else { return count > 0 ? .answered : .needsQuery }
         connection.putBack(CollectionOfOne(words))
         connection.flush()
-        connection.readsAllInput = true
         memoryDeadline = min(deadline, .now() + ReplyMemory.waitMax)
-        memory.wait(forMoreThan: bytesMax, until: memoryDeadline ?? deadline) { [self] in
-            connection.readsAllInput = false
-            beginTurn()
-        }
+        memory.wait(for: connection, above: bytesMax, until: memoryDeadline ?? deadline) { self.beginTurn() }
         return .waitsForMemory
     }
 

@@ -8,7 +8,7 @@ import NIOCore
 extension Session {
     func request(_ commands: [[ByteString]]) -> Request {
         var request = Request(commands, database: database, usesRESP3: reply.usesRESP3)
-        if let bytes = server.replyMemory.remoteBytesMax, bytes < Reply.bytesMax { request.readBytesMax = bytes }
+        request.limitReads(to: server.replyMemory.remoteBytesMax(fromEachOf: 1))
         return request
     }
 
@@ -67,7 +67,13 @@ extension Session {
             if caller.hasGivenUp || connection.isStopping { throw CancellationError() }
         }
         while true {
+            let takesTurns = limitReads(of: &request, by: route, asUpdate: asUpdate)
             let response = try await send(request, by: route, asUpdate: asUpdate, for: caller, after: earlier.take())
+            if takesTurns, response.hasLackedMemory == true, let tried = request.readBytesMax,
+                await waitForMemory(above: tried, until: caller.start + ReplyMemory.waitMax)
+            {
+                continue
+            }
             guard response.count == 0 else { return response }
             switch response.stop {
             case .blocked: return response
@@ -85,6 +91,27 @@ extension Session {
             }
             if caller.hasGivenUp { throw CancellationError() }
         }
+    }
+
+    /// Tells the shards how much memory this node has for their replies. Returns true if a longer reply can wait for its turn.
+    private func limitReads(of request: inout Request, by route: Dispatcher.Route, asUpdate: Bool) -> Bool {
+        let memory = server.replyMemory
+        guard memory.isLimited else { return false }
+        let shards = server.dispatcher.shards(on: route)
+        let takesTurns = !asUpdate && shards.count == 1 && shards.allSatisfy(server.dispatcher.hasReplica)
+        request.limitReads(to: takesTurns ? memory.localBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
+        return takesTurns
+    }
+
+    /// Returns true when a reply of more than some bytes is worth another attempt, and false if it will not be.
+    private func waitForMemory(above bytes: Int, until deadline: NIODeadline) async -> Bool {
+        let memory = server.replyMemory
+        let hasMoreRoom = memory.localBytesMax.map { $0 > bytes } == true
+        guard memory.isWorthWaiting || hasMoreRoom, .now() < deadline else { return false }
+        await withCheckedContinuation { task in
+            memory.wait(for: connection, above: bytes, until: deadline) { task.resume() }
+        }
+        return true
     }
 
     private func send(

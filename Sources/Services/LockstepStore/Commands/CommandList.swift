@@ -59,9 +59,13 @@ package struct CommandList: Sendable, Sequence {
 
     package func makeIterator() -> Iterator { Iterator(packed: packed) }
 
+    /// The first word of each command. The other words are not copied.
+    var names: [ByteString] { Iterator(packed: packed, wordsMax: 1).map { $0[0] } }
+
     /// Ends early at bytes that are malformed, and returns no command without a name.
-    package struct Iterator: IteratorProtocol {
+    package struct Iterator: IteratorProtocol, Sequence {
         fileprivate let packed: Storage
+        fileprivate var wordsMax = Int.max
         fileprivate var offset = 0
 
         package mutating func next() -> [ByteString]? {
@@ -69,9 +73,12 @@ package struct CommandList: Sendable, Sequence {
                 guard let count = Self.number(in: bytes, at: &offset), count > 0 else { return nil }
                 var words: [ByteString] = []
                 words.reserveCapacity(count)
-                while words.count < count {
+                for index in 0..<count {
                     guard let length = Self.number(in: bytes, at: &offset) else { return nil }
-                    words.append(ByteString(copying: UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + length])))
+                    if index < wordsMax {
+                        words.append(
+                            ByteString(copying: UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + length])))
+                    }
                     offset += length
                 }
                 return words

@@ -39,9 +39,8 @@ final class Interpreter {
     @exclusivity(unchecked) var isInScript = false
     /// The level of the shard's group. ``StoreShard`` says what each level has changed.
     @exclusivity(unchecked) var level = 1
-    /// The ``Request/readBytesMax`` of the running commands, and whether a reply has exceeded that size.
+    /// The ``Request/readBytesMax`` of the running commands.
     @exclusivity(unchecked) var readBytesMax: Int?
-    @exclusivity(unchecked) var hasLackedMemory = false
     let lua: LuaSandbox
 
     init() throws(StoreError) { lua = try LuaSandbox() }
@@ -166,7 +165,8 @@ final class Interpreter {
             keys.state = before.state
             keys.consequences = before.consequences
             scripts = before.scripts
-            response = before.response
+            let undone = exchange(&response, with: before.response)
+            response.hasLackedMemory = undone.hasLackedMemory
             reply.truncate(to: start)
             reply.error(.discarded(because: limit.error))
             return nil
@@ -240,7 +240,7 @@ final class Interpreter {
         try command.run(self)
         guard reply.isTruncated, reply.limit < Reply.bytesMax else { return }
         keys.work += readBytesMax
-        hasLackedMemory = true
+        response.hasLackedMemory = true
         throw CommandError.noMemoryForReply(above: readBytesMax)
     }
 

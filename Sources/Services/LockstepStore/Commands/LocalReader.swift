@@ -58,7 +58,7 @@ package final class LocalReader {
         bytesMax: Int? = nil, canWait: Bool = false
     ) -> Int {
         interpreter.readBytesMax = bytesMax
-        interpreter.hasLackedMemory = false
+        interpreter.response.hasLackedMemory = nil
         let keys = interpreter.keys
         guard let fetched = keys.fetched else { return 0 }
         defer {
@@ -95,7 +95,7 @@ package final class LocalReader {
     }
 
     /// True if the last ``answer(_:in:to:bytesMax:canWait:)`` has met a reply that was too long.
-    package var hasLackedMemory: Bool { interpreter.hasLackedMemory }
+    package var hasLackedMemory: Bool { interpreter.response.hasLackedMemory == true }
 
     private var time: Timestamp { max(shards.time, .present) }
 

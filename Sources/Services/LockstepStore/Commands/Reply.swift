@@ -1,7 +1,7 @@
 /// Writes replies in the Redis protocol, RESP2 or RESP3.
 package struct Reply: Sendable {
     /// The most bytes of the replies to one request.
-    package static let bytesMax = 200 << 20
+    static let bytesMax = 200 << 20
 
     package var bytes: [UInt8] = []
     package var usesRESP3: Bool

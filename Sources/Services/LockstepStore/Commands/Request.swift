@@ -29,6 +29,24 @@ package struct Request: Codable, Sendable {
         self.usesRESP3 = usesRESP3
     }
 
+    /// Sets ``readBytesMax``. A limit without an effect is left out, because the log would keep it.
+    package mutating func limitReads(to bytes: Int?) { readBytesMax = bytes.flatMap { $0 < Reply.bytesMax ? $0 : nil } }
+
+    /// Returns the errors of all commands if each of them would let the data grow, so that the request need not reach the log.
+    package func refusedResponse(lackingDisk: Bool) -> Response? {
+        guard watched == nil else { return nil }
+        var table = Interpreter.table
+        var reply = Reply()
+        var response = Response()
+        for name in commands.names {
+            guard table.command(named: name)?.flags.contains(.grow) == true else { return nil }
+            reply.error(lackingDisk ? .diskNearlyFull : .outOfMemory)
+            response.count += 1
+        }
+        response.replies = reply.bytes
+        return response
+    }
+
     /// The reply to a command that would let the data grow while growth is refused.
     var growthError: CommandError { lacksDisk == true ? .diskNearlyFull : .outOfMemory }
 
@@ -101,6 +119,8 @@ package struct Response: Codable, Sendable {
         package let isSharded: Bool
     }
 
+    /// True if a read has got an error because of ``Request/readBytesMax``.
+    package var hasLackedMemory: Bool?
     /// The replies in the Redis protocol.
     package var replies: [UInt8] = []
     /// The number of commands that have run, where a request with ``Request/watched`` counts as one. It may be too low without a ``stop``, if the commands have taken long, or

@@ -26,6 +26,7 @@ extension Interpreter {
             if bytes > bytesMax { report = .init(limit: CommandError.replyTooLongToRun.text) }
             if header.reading != nil, let readBytesMax, bytes > readBytesMax {
                 report = .init(limit: CommandError.noMemoryForReply(above: readBytesMax).text)
+                reports = [:]
             }
             if reports.count == parts.count - 1 {
                 if keys.wasTimeRead { keys.firstDue = min(keys.firstDue, header.startExpiry) }

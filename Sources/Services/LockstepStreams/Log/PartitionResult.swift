@@ -4,6 +4,8 @@ import Lockstep
 @Wire
 package struct PartitionResult: Codable, Sendable {
     package var error: StreamError?
+    /// The size of the next batch, if that was left out because of ``Fetch/batchBytesMax``.
+    package var withheldBytes: Int?
     /// The number of the partition's stream.
     var stream = 0
     /// The first offset that the partition keeps; −1 if the partition does not exist.

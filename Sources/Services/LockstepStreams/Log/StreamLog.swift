@@ -340,8 +340,12 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                     let fits = total + count <= totalMax && result.bytes.count + count <= fetch.bytesMax
                     // The first batch is returned in any case, because a reader could not get past it otherwise.
                     guard fits || total == 0 else { break }
-                    result.bytes += batch.bytes
                     total += count
+                    if let limit = fetch.batchBytesMax, count > limit {
+                        result.withheldBytes = count
+                        break
+                    }
+                    result.bytes += batch.bytes
                 }
             }
         }

@@ -62,6 +62,8 @@ package final class ClientGuest: SocketLink {
     /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
+    /// The size of the client's largest recent result.
+    var usualResultBytes = 0
     /// The function with which any thread answers this client; nil before the first request.
     var reply: ClientRequestHandler.Reply?
     /// The queues in which the client's requests to a group begin in order.

@@ -25,6 +25,8 @@ package final class ClientServerLoop: SocketLoop {
     private static let pollTime: Int64 = 100_000
     /// The size of the longest result that the thread of a replica sends itself.
     private static let directBytesMax = 4096
+    /// The copies of a result that are allowed for, on its way from the replica to the socket.
+    private static let copiesPerResult = 8
 
     package let sockets: SocketSet<ClientMessage, ClientGuest, Order>
     private let handler: ClientRequestHandler
@@ -124,6 +126,11 @@ package final class ClientServerLoop: SocketLoop {
             return send(
                 .refusal(number, because: LockstepError(.notExecuted, "The update did not run: \(reason)")), on: guest)
         }
+        if case .query = request, lacksMemory(forQueryOf: guest) {
+            let reason =
+                "The query did not run: the member has no memory for further large results. Ask for fewer of them at once."
+            return send(.refusal(number, because: LockstepError(.notExecuted, reason)), on: guest)
+        }
         guest.unanswered += 1
         do {
             // Looked up first, so that a client has queues only for groups that exist.
@@ -145,6 +152,15 @@ package final class ClientServerLoop: SocketLoop {
         } catch {
             reply(.refusal(number, because: error), to: guest)
         }
+    }
+
+    /// Returns true if the results that a client still awaits take its share of the memory that is left in the node's container.
+    private func lacksMemory(forQueryOf guest: ClientGuest) -> Bool {
+        let awaitedBytes = guest.unanswered * guest.usualResultBytes + guest.connection.waitingBytes
+        guard awaitedBytes > ControlLimit.payloadBytesMax, let free = handler.registry.freeContainerBytes else {
+            return false
+        }
+        return awaitedBytes > free / (Self.copiesPerResult * sockets.links.count)
     }
 
     /// Returns the function with which any thread answers a client. That thread sends a short answer itself if the loop rests.
@@ -268,6 +284,7 @@ package final class ClientServerLoop: SocketLoop {
             return tell(.said(number, rank: rank, node, outcome.limited(to: valueLimit)), to: guest)
         case .answer(let number, let answer):
             guest.longRequests.remove(number)
+            guest.usualResultBytes = max(answer.outcome.byteCount, guest.usualResultBytes * 7 / 8)
             // The result of an update cannot be asked for again, so it never closes the connection. Further updates are refused instead.
             if answer.version > 0 {
                 guest.connection.waitingBytesMax =

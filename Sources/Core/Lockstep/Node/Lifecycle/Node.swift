@@ -195,8 +195,8 @@ public final class Node: Sendable {
     /// after it: a value below ``NodeConfiguration/failureTimeout`` is no sign of trouble.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
-    /// The bytes by which the process was below its memory limit at the last sample; `.max` without a limit.
-    package var spareMemoryBytes: Int { lifecycle.incarnation.registry.spareMemoryBytes.load(ordering: .relaxed) }
+    /// The memory that was left in the node's container at the last sample; nil without a memory limit.
+    package var freeContainerBytes: Int? { lifecycle.incarnation.registry.freeContainerBytes }
 
     /// A value that a library keeps with this node until the node leaves: one of each type, made when it is first asked
     /// for.

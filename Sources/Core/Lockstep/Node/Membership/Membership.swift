@@ -152,6 +152,7 @@ public actor Membership {
     /// Turns and sleeps until this node is out of the cluster. The actor's other methods run between two steps.
     private func run() {
         inbox.serve(self)
+        resources.pollers.log?.diskWatch.onChange { [weak self] in self?.tell { _ in } }
         rendezvous.seeds?.onDeparture { [weak self] reason in self?.tell { $0.depart(because: reason) } }
         do {
             let life = try resources.holdLife(resources.region)
@@ -178,12 +179,16 @@ public actor Membership {
         noteDeaths()
         noteStarved()
         exchangeStalls()
+        let formerPressure = machine.diskPressure
         resources.pollers.reportLags(to: &machine)
         compareClocks()
         let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())
         for effect in effects { perform(effect) }
-        if isGreeting { fabric.notify(PeerSet(places.keys), of: Doorbell.all) { true } }
+        // A disk can fill up between two heartbeats.
+        if isGreeting || machine.diskPressure != formerPressure {
+            fabric.notify(PeerSet(places.keys), of: Doorbell.all) { true }
+        }
         if resources.pollers.lease.set(until: machine.leaseEnd) { resources.pollers.run { $0.noteLease() } }
         if let report = machine.takeReport().flatMap({ ClusterView.ChangeReport($0) }) {
             changes = (changes + [report]).suffix(16)

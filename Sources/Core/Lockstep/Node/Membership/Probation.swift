@@ -153,17 +153,19 @@ package final class Probation: Sendable {
 
     // MARK: - Trials
 
-    /// Returns nil unless this node was demoted, and has no room for the state of the members.
+    /// Returns nil if this node has room for the state of the members.
     private func checkSpace(of name: String, among members: [UInt64]) async -> Standing? {
-        guard let log = pollers.log, log.store.disk.isExposed else { return nil }
+        guard let log = pollers.log, log.store.disk.isExposed, case let ends = log.endsOfLargestGroups, !ends.isEmpty
+        else { return nil }
         // A disk that does not answer has just passed its syncs, and its log will report a failure.
-        guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk() }), budget.isTight else {
-            return nil
+        guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk() }) else { return nil }
+        // Any member may become the source of the transfer. The trial of the echoes judges a member that does not answer.
+        let lacks = await forEach(members) { member -> Int? in
+            let answer = await self.ask(.askSpace(name: name, ends: ends), of: [member], within: self.answerTimeout)
+            if case .space(let need?)? = answer { return budget.lack(for: need) } else { return nil }
         }
-        let answer = await ask(.askSpace(name: name), of: members, within: answerTimeout)
-        guard case .space(let stateBytes?, let isTight)? = answer else { return answer == nil ? .unknown : nil }
-        let lack = budget.lack(toReceive: stateBytes, mustStayRoomy: !isTight)
-        guard lack > 0 else { return nil }
+        guard let lack = lacks.max(), lack > 0 else { return nil }
+        for member in members { send(.lacksSpace, as: 0, to: member) }
         return .keptOut(
             "This node is on probation: its disk lacks \(lack >> 20 + 1) MiB for the state of the members. Make room on that disk, or delete data."
         )
@@ -263,12 +265,13 @@ package final class Probation: Sendable {
             }
         case .askSpeed:
             pollers.first.run { [self] loop in tellSpeed(to: node, as: message.number, in: loop.view) }
-        case .askSpace(let name):
-            let budget = pollers.log?.diskWatch.budget
+        case .askSpace(let name, let ends):
             let wasDemoted = pollers.quarantines.contains { $0.node == name }
             send(
-                .space(stateBytes: wasDemoted ? budget?.reserve : nil, isTight: budget?.isTight == true),
-                as: message.number, to: node)
+                .space(pollers.log?.spaceNeed(toCatchUpFrom: ends, wasDemoted: wasDemoted)), as: message.number,
+                to: node)
+        case .lacksSpace:
+            pollers.log?.diskWatch.noteWaitingNode()
         case .terms, .speed, .space, .echo:
             state.withLock { $0.questions[message.number] }?.succeed(message.body)
         }

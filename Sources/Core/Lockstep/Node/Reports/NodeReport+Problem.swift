@@ -221,7 +221,7 @@ struct Diagnosis {
         }
         let owner = use.group.map { " of the group \"\($0)\"" } ?? ""
         add(
-            use.kind == .disk && use.fraction >= 0.99 ? .failure : .warning, .resource,
+            (use.kind == .disk || use.kind == .diskReserve) && use.fraction >= 0.99 ? .failure : .warning, .resource,
             "`\(use.kind.rawValue)`\(owner) is at \(use.used) of \(use.limit).", advice)
     }
 

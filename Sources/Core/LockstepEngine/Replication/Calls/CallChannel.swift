@@ -74,10 +74,10 @@ package final class CallChannel: Sendable {
     }
 
     /// Refuses the updates that are not in ``GroupOptions/allowedAtMemoryLimit``; nil accepts them again.
-    func refuseGrowth(because error: LockstepError?) {
+    func refuseGrowth(because refusal: GrowthRefusal?) {
         let allowed = Set(
             schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.flatMap(\.numbers))
-        queue.changeAdmission { $0.growth = error.map { ($0, allowed) } }
+        queue.changeAdmission { $0.growth = refusal.map { ($0.error, $0.allowsRemovals ? allowed : []) } }
     }
 
     /// The actor's type name, for messages.

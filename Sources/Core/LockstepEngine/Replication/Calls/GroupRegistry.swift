@@ -36,10 +36,11 @@ package final class GroupRegistry: Sendable {
 
     package struct GrowthRefusals {
         package var memory: LockstepError?
-        var disk: LockstepError?
+        var disk: GrowthRefusal?
 
-        func refusal(for channel: CallChannel) -> LockstepError? {
-            channel.options.durability == .inMemory ? memory : disk ?? memory
+        func refusal(for channel: CallChannel) -> GrowthRefusal? {
+            if let disk, channel.options.durability != .inMemory { return disk }
+            return memory.map { GrowthRefusal(error: $0) }
         }
     }
 
@@ -84,11 +85,18 @@ package final class GroupRegistry: Sendable {
         ringSize = configuration.ringBytes
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
         references.follow(self)
-        pollers.disks.onRefusal { [weak self] error in self?.refuseGrowth { $0.disk = error } }
+        pollers.disks.onRefusal { [weak self] refusal in self?.refuseGrowth { $0.disk = refusal } }
         calls.serve(resultsWithin: parts.limit, clock: clock) { [weak self] call, reply in
             guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
             CallRelay.take(call, in: self, reply: reply)
         }
+    }
+
+    /// The memory that is left in a container of which the node's memory limit is four fifths; nil without such a limit.
+    package var freeContainerBytes: Int? {
+        let limit = memoryLimitBytes.load(ordering: .relaxed)
+        guard limit < .max / 2 else { return nil }
+        return limit / 4 + min(spareMemoryBytes.load(ordering: .relaxed), limit)
     }
 
     /// Reserves the name of a group that this node is about to host.

@@ -19,3 +19,14 @@ package struct Admission: Sendable {
         if let growth, !growth.allowed.contains(method) { throw growth.refusal }
     }
 }
+
+/// The reason for which a node lets no state grow.
+package struct GrowthRefusal: Sendable, Equatable {
+    let error: LockstepError
+    /// False if the node also refuses the updates of ``GroupOptions/allowedAtMemoryLimit``.
+    var allowsRemovals = true
+
+    package static func == (one: Self, other: Self) -> Bool {
+        one.error.message == other.error.message && one.allowsRemovals == other.allowsRemovals
+    }
+}

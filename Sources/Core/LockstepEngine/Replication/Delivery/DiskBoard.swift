@@ -12,18 +12,17 @@ package final class DiskBoard: Sendable {
         /// The time of the next decision; nil while the poller has yet to make the last decision.
         var nextDecision: Int64? = .min
         var complaints = (view: UInt64(0), complaints: Complaints())
-        /// The names of the members because of which growth is refused.
-        var causes: [String] = []
-        var refuseGrowth: (@Sendable (LockstepError?) -> Void)?
+        var refusal: GrowthRefusal?
+        var refuseGrowth: (@Sendable (GrowthRefusal?) -> Void)?
     }
 
     private let state = Mutex(State())
 
-    /// Sets the function that begins the refusals with an error, and ends them with nil.
-    func onRefusal(_ body: @escaping @Sendable (LockstepError?) -> Void) {
+    /// Sets the function that begins the refusals, and ends them with nil.
+    func onRefusal(_ body: @escaping @Sendable (GrowthRefusal?) -> Void) {
         state.withLock {
             $0.refuseGrowth = body
-            $0.causes = []
+            $0.refusal = nil
         }
     }
 
@@ -34,16 +33,19 @@ package final class DiskBoard: Sendable {
     /// Takes the pressures that the members publish, and lets the poller with the catalogue decide. Call it at each heartbeat.
     func note(_ pressures: [UInt64: DiskPressure], at time: Int64, decidingOn poller: Poller) {
         let isDue = state.withLock { state in
-            guard let next = state.nextDecision else { return false }
-            guard pressures != state.pressures || !pressures.isEmpty && time >= next else { return false }
-            state.pressures = pressures
+            let hasChanged = exchange(&state.pressures, with: pressures) != pressures
+            guard let next = state.nextDecision, hasChanged || !pressures.isEmpty && time >= next else { return false }
             state.nextDecision = nil
             return true
         }
-        if isDue { poller.run { [self] in decide(on: pressures, in: $0) } }
+        if isDue { poller.run { [self] in decide(in: $0) } }
     }
 
-    private func decide(on pressures: [UInt64: DiskPressure], in loop: PollerLoop) {
+    private func decide(in loop: PollerLoop) {
+        let pressures = state.withLock { state in
+            state.nextDecision = Self.interval.deadline
+            return state.pressures
+        }
         let short = loop.view.members.filter { pressures[$0.incarnation, default: .normal] >= .short }
         // Equal disks fill at about the same time. A demotion would then only keep the deletions from that member.
         let dispensable = short.first { member in
@@ -52,14 +54,19 @@ package final class DiskBoard: Sendable {
                     member, isStuck: false, in: loop.view, expected: loop.poller.lags.limits.expectedNodes)
         }
         var demotable = PeerSet()
-        if let dispensable, pressures[dispensable.incarnation] == .full { demotable.insert(dispensable.peer) }
-        let causes = dispensable == nil ? short.map(\.name) : []
-        let refuseGrowth = state.withLock { state in
-            state.nextDecision = Self.interval.deadline
-            state.complaints = (loop.view.number, Complaints(observed: demotable, demotable: demotable))
-            return exchange(&state.causes, with: causes) == causes ? nil : state.refuseGrowth
+        if let dispensable, pressures[dispensable.incarnation, default: .normal] >= .full {
+            demotable.insert(dispensable.peer)
         }
-        refuseGrowth?(causes.isEmpty ? nil : .diskNearlyFull(on: causes))
+        var refusal: GrowthRefusal?
+        if dispensable == nil, !short.isEmpty {
+            refusal = GrowthRefusal(
+                error: .diskNearlyFull(on: short.map(\.name)), allowsRemovals: !pressures.values.contains(.exhausted))
+        }
+        let refuseGrowth = state.withLock { state in
+            state.complaints = (loop.view.number, Complaints(observed: demotable, demotable: demotable))
+            return exchange(&state.refusal, with: refusal) == refusal ? nil : state.refuseGrowth
+        }
+        refuseGrowth?(refusal)
     }
 }
 

@@ -75,7 +75,7 @@ extension Pollers {
     package func reportLags(to machine: inout MembershipMachine) {
         let time = now()
         let view = machine.view.number
-        machine.note(log?.diskWatch.pressure ?? .normal)
+        machine.diskPressure = log?.diskWatch.pressure ?? .normal
         disks.note(machine.diskPressures, at: time, decidingOn: first)
         machine.note(lags.complaints(in: view, at: time).union(disks.complaints(in: view)))
         machine.noteBusy(lags.isBusy(all, at: time))

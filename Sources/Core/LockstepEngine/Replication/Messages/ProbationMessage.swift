@@ -10,10 +10,12 @@ package struct ProbationMessage: Codable, Sendable {
         /// Asks a member to time its own disk and links.
         case askSpeed
         case speed(NodeSpeed)
-        /// Asks how much state a node has to have room for.
-        case askSpace(name: String)
-        /// The bytes of the member's state; nil if the node was not demoted, and so joins with any disk.
-        case space(stateBytes: Int?, isTight: Bool)
+        /// Asks how much disk space a node needs, whose groups end with these indices.
+        case askSpace(name: String, ends: [String: UInt64])
+        /// Nil if the member has no data directory.
+        case space(SpaceNeed?)
+        /// The node lacks that space, so the members should replace their logs by snapshots. No answer follows.
+        case lacksSpace
         case ping([UInt8])
         case echo([UInt8])
     }
@@ -37,6 +39,14 @@ package enum AdmissionTerms: Codable, Sendable {
     case quarantine(ClusterView.Quarantine.Reason, remainingSeconds: Int)
     /// An operator has removed the node while it was kept out.
     case removed
+}
+
+/// The disk space that a node needs to return.
+package struct SpaceNeed: Codable, Sendable {
+    /// The fewest bytes that the node has to receive.
+    let transferBytes: Int
+    /// The size of the state for which the node needs headroom afterwards; nil if it may return with a disk that is nearly full.
+    let stateBytes: Int?
 }
 
 /// The mean times of a node's trials, in nanoseconds.

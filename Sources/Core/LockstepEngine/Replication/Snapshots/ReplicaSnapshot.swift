@@ -14,6 +14,8 @@ package struct LogRequest: Codable, Sendable {
     var acceptsLess = false
     /// The verdict with which the member's last snapshot is marked.
     var snapshotVerdict: VerdictID?
+    /// The bytes that the member's disk can take; nil if that is unknown.
+    var freeBytes: Int?
 }
 
 /// Everything that another replica needs to go on from where this one is.

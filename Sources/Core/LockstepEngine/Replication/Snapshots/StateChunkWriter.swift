@@ -11,6 +11,10 @@ struct StateChunkWriter: ~Copyable {
     private var sent = 0.0
     private var number: UInt64 = 0
     fileprivate let deferred = DeferredCollections()
+    /// False if the bytes are only counted, so that long sets and maps need not be sorted.
+    fileprivate var sortsKeys = true
+    /// True if the present chunk continues the last unit of the chunk before it.
+    private var continuesUnit = false
     /// The writer of the current chunk, used directly where nothing can fail.
     private(set) var writer: WireWriter
 
@@ -71,7 +75,7 @@ struct StateChunkWriter: ~Copyable {
             case .bytes(let bytes): try bytes.withUnsafeBytes { try write(partOfUnit: $0) }
             case .collection(let collection):
                 try collection.writeHead(to: &writer)
-                try collection.forEachOffset { offset in
+                try collection.forEachOffset(sorted: sortsKeys) { offset in
                     try sendIfFull(goesOn: true)
                     try writeStreaming { try collection.writeElement(at: offset, to: &$0) }
                 }
@@ -97,7 +101,9 @@ struct StateChunkWriter: ~Copyable {
     /// An element that does not fit any more moves the chunk's contents to other memory, which costs a copy; so a chunk
     /// is sent a little before it is full.
     private mutating func sendIfFull(goesOn: Bool = false) throws {
-        if room < outgoing.slots.size / 16 { try sendAll(isLast: false, goesOn: goesOn) }
+        // The reader joins all chunks up to the first that does not go on, so a long unit must end its chunk.
+        let endsLongUnit = continuesUnit && !goesOn
+        if endsLongUnit || room < outgoing.slots.size / 16 { try sendAll(isLast: false, goesOn: goesOn) }
     }
 
     private mutating func sendAll(isLast: Bool, goesOn: Bool = false) throws {
@@ -120,6 +126,7 @@ struct StateChunkWriter: ~Copyable {
             start = end
         } while start < count
         sent = after
+        continuesUnit = goesOn
         guard !isLast else { return }
         try outgoing.waitForRoom(for: number)
         writer = Self.makeWriter(outgoing.slot(number))
@@ -142,10 +149,13 @@ extension CapturedState {
     /// Gives the state to another node, in chunks.
     ///
     /// - Parameter changes: The collections of which a delta has only the changes, by name.
+    /// - Parameter sortingKeys: False if only the size of the chunks matters. They cannot be read then.
     /// - Throws: ``LockstepError/Code/encodingFailed``, which names the property; ``StateInterruption``.
-    func write(to outgoing: OutgoingState, changes: [String: CollectionChanges] = [:]) throws {
+    func write(to outgoing: OutgoingState, changes: [String: CollectionChanges] = [:], sortingKeys: Bool = true) throws
+    {
         let fields = try orderedFields()
         var chunks = try StateChunkWriter(to: outgoing, weight: weight)
+        chunks.sortsKeys = sortingKeys
         for field in fields {
             do {
                 try DeferredCollections.$current.withValue(chunks.deferred) {

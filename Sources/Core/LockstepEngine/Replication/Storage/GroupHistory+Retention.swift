@@ -1,5 +1,16 @@
 import LockstepLog
 
+extension GroupOptions.SnapshotPolicy.Retention {
+    /// The retention after a snapshot that frees space; nil if the program has asked for a history that such a snapshot would not shorten.
+    var whenFreeingSpace: Self? {
+        switch self {
+        case .snapshots(...2): .snapshots(1)
+        case .bytes: self
+        case .snapshots, .age, .everything: nil
+        }
+    }
+}
+
 extension GroupHistory {
     /// Returns the oldest snapshot that a retention keeps; nil if there is no snapshot.
     func oldestSnapshot(in retention: GroupOptions.SnapshotPolicy.Retention) -> Snapshot? {

@@ -29,21 +29,15 @@ extension GroupLog {
 
     var weighedBytes: Int { weighing.withLock { $0.bytes } }
 
-    /// The retention after a snapshot that frees space; nil if the program has asked for a history that such a snapshot would not shorten.
-    var retentionWhenFreeing: GroupOptions.SnapshotPolicy.Retention? {
-        switch policy.retention {
-        case .snapshots(...2): .snapshots(1)
-        case .bytes: policy.retention
-        case .snapshots, .age, .everything: nil
-        }
-    }
+    var retentionWhenFreeing: GroupOptions.SnapshotPolicy.Retention? { policy.retention.whenFreeingSpace }
 
     private var history: GroupHistory? { node.store.manifest.groups[group.name] }
 
-    /// The size of the largest snapshot that a snapshot for freeing space replaces.
+    /// The size of the largest snapshot that a snapshot for freeing space replaces. The log counts only if it keeps another node out.
     private var replaceableBytes: Int {
-        let snapshots = history?.snapshots ?? []
-        return snapshots.suffix(retentionWhenFreeing == .snapshots(1) ? .max : 1).map(\.bytes).max() ?? 0
+        guard let history else { return 0 }
+        let replaced = history.snapshots.suffix(retentionWhenFreeing == .snapshots(1) ? .max : 1)
+        return replaced.map(\.bytes).reduce(node.diskWatch.hasWaitingNode ? history.restartBytes : 0, max)
     }
 
     /// Returns false while a weighing from a time on could still find space to free.
@@ -79,11 +73,11 @@ extension GroupLog {
         // An update copies a large standard collection while the state is held.
         guard isTight || !state.hasLargeStandardCollections else { return }
         let bytes = try state.countBytes()
-        weighing.withLock {
-            $0.index = index
-            $0.bytes = bytes
-        }
-        if isWorthFreeing(bytes, isTight: isTight) { try writeSnapshot() }
+        weighing.withLock { $0.bytes = bytes }
+        defer { weighing.withLock { $0.index = index } }
+        guard isWorthFreeing(bytes, isTight: isTight) else { return }
+        try writeSnapshot()
+        node.diskWatch.noteFreedSpace()
     }
 
     private func isWorthFreeing(_ stateBytes: Int, isTight: Bool) -> Bool {
@@ -100,38 +94,5 @@ extension GroupLog {
         else { return false }
         node.apply((group.name, { @Sendable in $0.keep(.snapshots(1)) }), in: session)
         return true
-    }
-}
-
-/// The space that one snapshot takes from the reserve while it is written.
-final class SnapshotSpace: Sendable {
-    /// The bytes between two looks at the free space.
-    private static let stepBytes = 1 << 20
-
-    private let log: GroupLog
-    private let mayGiveUp: Bool
-    private let bytes = Atomic(0)
-
-    /// - Parameter mayGiveUp: False for a snapshot that repairs the history. The node cannot go on without such a snapshot.
-    init(for log: GroupLog, mayGiveUp: Bool) {
-        self.log = log
-        self.mayGiveUp = mayGiveUp
-    }
-
-    deinit { log.node.diskWatch.unfinishedBytes.subtract(bytes.load(ordering: .relaxed), ordering: .relaxed) }
-
-    /// Counts bytes that are about to be written. Throws `overloaded` if they would take the last space from the log.
-    func take(_ count: Int) throws(LockstepError) {
-        let watch = log.node.diskWatch
-        watch.unfinishedBytes.add(count, ordering: .relaxed)
-        let (before, after) = bytes.add(count, ordering: .relaxed)
-        guard mayGiveUp, after / Self.stepBytes > before / Self.stepBytes, let floor = watch.budget?.floor,
-            let free = log.node.store.disk.space?.freeBytes, free < floor
-        else { return }
-        log.weighing.withLock { $0.bytes = max($0.bytes, after) }
-        throw LockstepError(
-            .overloaded,
-            "The snapshot of \"\(log.group)\" does not fit into \"\(log.node.store.disk.path)\". Delete data, or make room on that disk."
-        )
     }
 }

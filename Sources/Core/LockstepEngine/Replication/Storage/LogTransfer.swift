@@ -30,7 +30,7 @@ extension GroupLog {
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
-            snapshotVerdict: history.stored.snapshotVerdict)
+            snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom)
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -72,7 +72,10 @@ extension GroupLog {
             !request.skips.agrees(with: skips.entries)
             || request.poison.map { skips.hasRun($0) && !request.skips.avoids($0) } == true
         let mayBeWrong = verdict != nil && request.snapshotVerdict != verdict
-        let oldest = max(first.position, (history.oldestSnapshot(in: request.retention) ?? last).position)
+        // The receiver's other groups need their share of its disk, and each received byte adds a byte to its reserve.
+        let mayFillDisk = request.freeBytes.map { $0 < 2 * (node.diskWatch.budget?.history ?? 0) } ?? false
+        let retention = (mayFillDisk ? request.retention.whenFreeingSpace : nil) ?? request.retention
+        let oldest = max(first.position, (history.oldestSnapshot(in: retention) ?? last).position)
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
         let isEnough =

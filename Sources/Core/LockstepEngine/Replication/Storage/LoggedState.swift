@@ -103,19 +103,24 @@ package struct LoggedState: Sendable {
     /// Returns the size of a whole snapshot of a captured state. It takes as long as the encoding.
     func countBytes() throws -> Int {
         let bytes = Atomic(0)
-        try encode([:]) { bytes.add($0.size, ordering: .relaxed) }
+        try encode([:], sortingKeys: false) { bytes.add($0.size, ordering: .relaxed) }
         return bytes.load(ordering: .relaxed)
     }
 
     /// Passes the chunks of a captured state to `body`, up to its first error.
-    private func encode(_ changes: [String: CollectionChanges], _ body: @escaping @Sendable (StateChunk) throws -> Void)
+    private func encode(
+        _ changes: [String: CollectionChanges], sortingKeys: Bool = true,
+        _ body: @escaping @Sendable (StateChunk) throws -> Void
+    )
         throws
     {
         let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: Self.chunkBytes)) {
             chunk in
             do { try body(chunk) } catch { throw StateInterruption.cannotBeStored(error) }
         }
-        do { try captured.write(to: outgoing, changes: changes) } catch StateInterruption.cannotBeStored(let error) {
+        do {
+            try captured.write(to: outgoing, changes: changes, sortingKeys: sortingKeys)
+        } catch StateInterruption.cannotBeStored(let error) {
             throw error
         }
     }

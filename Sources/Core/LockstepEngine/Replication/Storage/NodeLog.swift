@@ -430,7 +430,8 @@ package final class NodeLog: Sendable {
         bytesWritten.add(
             max(store.disk.blockBytes, records.reduce(0) { $0 + $1.record.bytes.count }), ordering: .relaxed)
         diskWatch.note(bytesWritten: bytesWritten.load(ordering: .relaxed))
-        guard store.needsSpare, !state.withLock({ exchange(&$0.isFillingSpare, with: true) }) else { return }
+        guard store.needsSpare, store.hasRoomForSpare, !state.withLock({ exchange(&$0.isFillingSpare, with: true) })
+        else { return }
         run(named: "lockstep-disk") { [self] in
             try store.makeSpare()
             state.withLock { $0.isFillingSpare = false }
