@@ -53,7 +53,7 @@ def fill(client):
             return range(count)
 
 
-@pytest.mark.parametrize("shards", [1, 4])
+@pytest.mark.parametrize("shards", [pytest.param(1, marks=pytest.mark.quick), 4])
 def test_full_disks_refuse_growth_also_after_a_restart_until_data_is_deleted(shards):
     with SmallStore([200] * 3, f"--shards={shards}") as store:
         client = store.connect(0)
@@ -127,6 +127,7 @@ def test_a_node_whose_disk_alone_is_full_is_demoted_and_returns(remedy):
         assert connect_when_serving(store.ports[2])("GET", 9) == VALUE
 
 
+@pytest.mark.quick
 def test_all_nodes_refuse_growth_if_the_quorum_needs_the_node_with_the_full_disk():
     with SmallStore([1000, 1000, 160]) as store:
         store.kill(1)

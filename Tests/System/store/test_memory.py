@@ -1,24 +1,27 @@
 """The peak memory of a store's nodes stays within their containers. These tests need a release build."""
 
+import contextlib
 import os
 import re
 import signal
+import string
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import confluent_kafka as kafka
 import pytest
 
 from harness.processes import Process
 from harness.programs import LOCKSTEP
-from harness.store import NODES, Store, start_mount
+from harness.store import NODES, KafkaStore, start_mount
 
 MB = 10**6
 CONTAINER = 400 * MB
 VALUE = os.urandom(10_000)
 
 
-class LimitedStore(Store):
+class LimitedStore(KafkaStore):
     def settings(self, node):
         return super().settings(node) | {"LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5), "LOCKSTEP_LAG_LIMIT": "10s"}
 
@@ -95,6 +98,40 @@ def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(shar
         assert all(pool.map(lambda _: store.connect(0)("LRANGE", "list", 0, -1) == [VALUE] * 2000, range(30)))
         keys = [key for megabyte in range(190) for key in pairs(megabyte)[::2]]
         assert "in parts" in client("MGET", *keys)
+        assert store.peak() < CONTAINER
+
+
+def test_many_consumers_of_large_records():
+    record = VALUE * 800
+    with LimitedStore() as store, ThreadPoolExecutor(40) as pool:
+        fill(store.connect(0), 190)
+        settings = {"bootstrap.servers": store.brokers[0], "message.max.bytes": 2 * len(record)}
+        producer = kafka.Producer(settings)
+        producer.produce("large", record, partition=0)
+        assert producer.flush(30) == 0
+
+        def consume(_):
+            with contextlib.closing(kafka.Consumer(settings | {"group.id": "g", "enable.auto.commit": False})) as consumer:
+                consumer.assign([kafka.TopicPartition("large", 0, 0)])
+                return consumer.poll(60).value() == record
+
+        assert all(pool.map(consume, range(40)))
+        assert store.peak() < CONTAINER
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_many_readers_of_files(tmp_path):
+    mounts = [tmp_path / str(number) for number in range(24)]
+    content = VALUE * 500
+    with LimitedStore() as store, ThreadPoolExecutor(240) as pool:
+        for mount in mounts:
+            mount.mkdir()
+            store.processes[mount] = start_mount(store, mount)
+        for name in string.digits:
+            (mounts[0] / name).write_bytes(content)
+        fill(store.connect(0), 130)
+        assert all(pool.map(lambda file: file.read_bytes() == content, [mount / name for name in string.digits for mount in mounts]))
         assert store.peak() < CONTAINER
 
 
