@@ -424,11 +424,21 @@ package final class LogStore: Sendable {
         }
     }
 
+    /// Returns the size of the files that no history needs, such as an unfinished snapshot of the last process. Any thread may call it.
+    package func garbageBytes() -> Int {
+        let names = state.withLock { state in
+            state.looseFiles.subtracting(state.pins.keys).subtracting(state.manifest.files)
+        }
+        // A file that cannot be opened has just been deleted.
+        return names.filter { Self.number(of: $0) != nil }.compactMap {
+            try? disk.open($0, forWriting: false, isDirect: false).size()
+        }.reduce(0, +)
+    }
+
     /// Deletes the files whose last reader has ended, and if asked to, all spare segments but one.
     package func removeGarbage(andSpares removesSpares: Bool) throws(LogError) {
-        // Until then the other copy of the manifest may name those files.
-        guard openWriter.manifests.isWritten else { return }
-        try collectGarbage()
+        // Until this process has written the manifest, its other copy may name those files. Only a lack of space is worth that write.
+        if removesSpares || openWriter.manifests.isWritten { try apply([]) }
         while removesSpares, let name = state.withLock({ $0.spares.count > 1 ? $0.spares.removeLast() : nil }) {
             try disk.remove(name)
         }

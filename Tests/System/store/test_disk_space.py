@@ -95,6 +95,19 @@ def test_refused_commands_write_nothing_when_another_program_has_taken_the_reser
         until(lambda: client("SET", "a", 1) == "OK", "the store takes writes again", 30)
 
 
+def test_a_store_restarts_and_serves_reads_with_almost_no_free_space():
+    with SmallStore([160] * 3) as store:
+        store.connect(0)("SET", "a", VALUE)
+        store.kill(*NODES)
+        for node in NODES:
+            (store.path(node) / "filler").write_bytes(bytes(shutil.disk_usage(store.path(node)).free - 11 * MIB))
+        store.start_all()
+        assert store.connect(0)("GET", "a") == VALUE
+        for node in NODES:
+            (store.path(node) / "filler").unlink()
+        until(lambda: store.connect(0)("SET", "a", 1) == "OK", "the store takes writes again", 30)
+
+
 def test_a_node_with_a_small_disk_returns_although_it_has_missed_more_log_than_fits():
     with SmallStore([1000, 1000, 140]) as store:
         client = store.connect(0)

@@ -11,6 +11,8 @@ final class ReplyMemory {
     /// The copies of a reply at its peak, if it comes from one replica of this node, and otherwise.
     private static let localCopies = 3
     private static let remoteCopies = 8
+    /// The number of queries at once that the limit of their first attempts allows for.
+    private static let concurrentQueries = 64
     private static let pollInterval = TimeAmount.milliseconds(5)
     /// The time for which a client may read nothing of its replies while other reads wait for their memory.
     private static let stallMax = TimeAmount.seconds(2)
@@ -30,6 +32,7 @@ final class ReplyMemory {
     private var unsentBytes = 0
     /// The connections with unsent bytes, each with the time at which it has last got rid of some.
     private var senders: [ObjectIdentifier: (connection: Connection, progress: NIODeadline)] = [:]
+    private var isLargeQueryRunning = false
     private var waiters: [Waiter] = []
 
     init(of node: Node, memoryLimit: Int?) {
@@ -44,8 +47,7 @@ final class ReplyMemory {
         guard let reserveBytes, let free = node.freeContainerBytes else { return nil }
         // The server closes a connection if all buffers together exceed the reserve.
         let buffers = reserveBytes - reserveBytes / 8 - unsentBytes
-        return max(
-            Self.smallBytes, min(buffers, (free - 2 * unsentBytes) / Self.localCopies))
+        return max(Self.smallBytes, min(buffers, (free - 2 * unsentBytes) / Self.localCopies))
     }
 
     /// The most bytes that a reply may have now if it is encoded on its way, or cannot wait for its turn; nil without a memory limit.
@@ -53,6 +55,9 @@ final class ReplyMemory {
         guard isLimited, let free = node.freeContainerBytes else { return nil }
         return max(Self.negligibleBytes, free / (Self.remoteCopies * max(1, shards)))
     }
+
+    /// The most bytes of a query's reply without ``beginLargeQuery(for:above:until:)``.
+    var concurrentBytesMax: Int? { localBytesMax.map { max(Self.smallBytes, $0 / Self.concurrentQueries) } }
 
     /// True if ``localBytesMax`` will rise when the clients have read their replies.
     var isWorthWaiting: Bool { unsentBytes > Self.negligibleBytes }
@@ -76,6 +81,25 @@ final class ReplyMemory {
         add(waiter)
     }
 
+    /// Waits until no other large query runs, and a reply of more than some bytes is worth an attempt. Returns false at a deadline.
+    func beginLargeQuery(for connection: Connection, above bytes: Int, until deadline: NIODeadline) async -> Bool {
+        while isLargeQueryRunning || !isWorthAttempt(above: bytes), .now() < deadline {
+            await withCheckedContinuation { task in
+                wait(for: connection, above: bytes, until: deadline) { task.resume() }
+            }
+        }
+        guard .now() < deadline else { return false }
+        isLargeQueryRunning = true
+        return true
+    }
+
+    func endLargeQuery() { isLargeQueryRunning = false }
+
+    /// Each attempt builds the reply up to its limit, so a little more room is no reason for an attempt.
+    private func isWorthAttempt(above bytes: Int) -> Bool {
+        !isWorthWaiting || localBytesMax.map { $0 > bytes * 3 / 2 } != false
+    }
+
     private func add(_ waiter: Waiter) {
         if waiters.isEmpty { _ = RedisLoop.schedule(at: .now() + Self.pollInterval) { self.poll() } }
         waiters.append(waiter)
@@ -83,9 +107,7 @@ final class ReplyMemory {
 
     private func poll() {
         for waiter in exchange(&waiters, with: []) {
-            // Each attempt builds the reply up to its limit, so a little more room is no reason for an attempt.
-            let hasRoom = localBytesMax.map { $0 > waiter.bytes * 3 / 2 } ?? true
-            if hasRoom || !isWorthWaiting || .now() >= waiter.deadline { waiter.resume() } else { add(waiter) }
+            if isWorthAttempt(above: waiter.bytes) || .now() >= waiter.deadline { waiter.resume() } else { add(waiter) }
         }
         guard !waiters.isEmpty else { return }
         let stalled = senders.values.filter { .now() > $0.progress + Self.stallMax }.map(\.connection)

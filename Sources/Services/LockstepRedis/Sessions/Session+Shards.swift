@@ -67,12 +67,9 @@ extension Session {
             if caller.hasGivenUp || connection.isStopping { throw CancellationError() }
         }
         while true {
-            let takesTurns = limitReads(of: &request, by: route, asUpdate: asUpdate)
-            let response = try await send(request, by: route, asUpdate: asUpdate, for: caller, after: earlier.take())
-            if takesTurns, response.hasLackedMemory == true, let tried = request.readBytesMax,
-                await waitForMemory(above: tried, until: caller.start + ReplyMemory.waitMax)
-            {
-                continue
+            let response = try await withinMemory(request, by: route, asUpdate: asUpdate, since: caller.start) {
+                request in
+                try await send(request, by: route, asUpdate: asUpdate, for: caller, after: earlier.take())
             }
             guard response.count == 0 else { return response }
             switch response.stop {
@@ -93,25 +90,31 @@ extension Session {
         }
     }
 
-    /// Tells the shards how much memory this node has for their replies. Returns true if a longer reply can wait for its turn.
-    private func limitReads(of request: inout Request, by route: Dispatcher.Route, asUpdate: Bool) -> Bool {
+    /// Sends a request with the size of the replies for which this node has memory.
+    private func withinMemory(
+        _ request: Request, by route: Dispatcher.Route, asUpdate: Bool, since start: NIODeadline,
+        send: @RedisLoop (Request) async throws -> Response
+    ) async throws -> Response {
         let memory = server.replyMemory
-        guard memory.isLimited else { return false }
+        guard memory.isLimited else { return try await send(request) }
+        var request = request
         let shards = server.dispatcher.shards(on: route)
-        let takesTurns = !asUpdate && shards.count == 1 && shards.allSatisfy(server.dispatcher.hasReplica)
-        request.limitReads(to: takesTurns ? memory.localBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
-        return takesTurns
-    }
-
-    /// Returns true when a reply of more than some bytes is worth another attempt, and false if it will not be.
-    private func waitForMemory(above bytes: Int, until deadline: NIODeadline) async -> Bool {
-        let memory = server.replyMemory
-        let hasMoreRoom = memory.localBytesMax.map { $0 > bytes } == true
-        guard memory.isWorthWaiting || hasMoreRoom, .now() < deadline else { return false }
-        await withCheckedContinuation { task in
-            memory.wait(for: connection, above: bytes, until: deadline) { task.resume() }
+        let takesTurns = !asUpdate && shards.count == 1
+        request.limitReads(to: takesTurns ? memory.concurrentBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
+        var response = try await send(request)
+        // A query can be repeated, so a long reply waits until it has the memory to itself.
+        let isLocal = shards.allSatisfy(server.dispatcher.hasReplica)
+        let deadline = start + ReplyMemory.waitMax
+        var mayWait = takesTurns
+        while mayWait, response.hasLackedMemory == true,
+            await memory.beginLargeQuery(for: connection, above: request.readBytesMax ?? 0, until: deadline)
+        {
+            defer { memory.endLargeQuery() }
+            mayWait = isLocal && memory.isWorthWaiting
+            request.limitReads(to: isLocal ? memory.localBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
+            response = try await send(request)
         }
-        return true
+        return response
     }
 
     private func send(

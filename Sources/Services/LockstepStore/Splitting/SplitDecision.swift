@@ -54,6 +54,9 @@ final class SplitDecision {
         guard let error = error as? CommandError else {
             return interpreter.response.stop = error as? Response.Stop ?? .needsUpdate
         }
+        if let bytes = interpreter.readBytesMax, error.text == CommandError.noMemoryForReply(above: bytes).text {
+            interpreter.response.hasLackedMemory = true
+        }
         // The node sends the commands of a pipeline one by one then, so that only the right command gets the error.
         guard rule.count == 1 else { return interpreter.response.stop = .elsewhere }
         interpreter.response.count = 1

@@ -158,7 +158,8 @@ package final class Probation: Sendable {
         guard let log = pollers.log, log.store.disk.isExposed, case let ends = log.endsOfLargestGroups, !ends.isEmpty
         else { return nil }
         // A disk that does not answer has just passed its syncs, and its log will report a failure.
-        guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk() }) else { return nil }
+        guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk(countingGarbage: true) })
+        else { return nil }
         // Any member may become the source of the transfer. The trial of the echoes judges a member that does not answer.
         let lacks = await forEach(members) { member -> Int? in
             let answer = await self.ask(.askSpace(name: name, ends: ends), of: [member], within: self.answerTimeout)

@@ -79,10 +79,12 @@ package final class DiskWatch: Sendable {
         lastBudget.withLock { $0 = budget }
         var pressure = budget.pressure(hasTriedToFree: hasTriedToFree)
         allowance = budget.isOverdrawn ? next(after: allowance, written: written, budget, groups) : nil
-        if case .usedUp = allowance { pressure = .exhausted }
+        // A node that catches up must not be demoted before its first snapshot has cut the log that it has received.
+        if case .usedUp = allowance, hasTriedToFree { pressure = .exhausted }
         // A node without durable groups writes too little to be a reason for refusals.
         publish(groups.isEmpty ? .normal : pressure, budget, of: node)
-        for group in groups { group.requestWeighing(isTight: budget.isTight) }
+        let round = groups.reduce(0) { sum, group in sum + group.weighing.withLock { $0.duration } }
+        for group in groups { group.requestWeighing(isTight: budget.isTight, round: round) }
         // A byte of the log takes a byte of the free space, and adds a byte to the reserve.
         let distance = budget.isTight ? budget.headroom : budget.headroom - budget.tightHeadroom
         nextSampleBytes.store(written + max(Self.stepBytesMin, distance / 4), ordering: .relaxed)

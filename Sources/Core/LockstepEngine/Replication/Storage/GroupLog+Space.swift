@@ -17,15 +17,19 @@ extension GroupLog {
         let hostedAt = now()
 
         /// Returns true after a pause that leaves weighings 2 % of the time, or a fifth of the time while the disk is tight.
-        func isDue(isTight: Bool) -> Bool {
+        ///
+        /// - Parameter round: The nanoseconds that the last weighings of all groups have taken together.
+        func isDue(isTight: Bool, round: Int64) -> Bool {
             let least: Duration = isTight ? .milliseconds(200) : .seconds(20)
-            return now() >= (end ?? hostedAt) + max(least.nanoseconds, duration * (isTight ? 4 : 50))
+            return now() >= (end ?? hostedAt) + max(least.nanoseconds, round * (isTight ? 4 : 50))
         }
     }
 
     /// The least space that is worth a snapshot while the disk has room, and while the disk is tight.
     private static let gainBytesMin = 4 << 20
     private static let tightGainBytesMin = 64 << 10
+    /// The time within which a returning node usually begins to receive a group.
+    private static let hostingTime = Duration.seconds(5)
 
     var weighedBytes: Int { weighing.withLock { $0.bytes } }
 
@@ -43,14 +47,16 @@ extension GroupLog {
     /// Returns false while a weighing from a time on could still find space to free.
     func wasWeighed(since time: Int64) -> Bool {
         let last = weighing.withLock { $0 }
-        return retentionWhenFreeing == nil || session == nil || last.index == applied.load(ordering: .relaxed)
+        // A group that has just been hosted may still get a replica.
+        let isSpare = session == nil && now() - last.hostedAt > Self.hostingTime.nanoseconds
+        return retentionWhenFreeing == nil || isSpare || last.index == applied.load(ordering: .relaxed)
             || last.end.map { $0 - last.duration >= time } == true
     }
 
     /// Asks the replica for a weighing, if its state has changed and the last weighing is long enough ago.
-    func requestWeighing(isTight: Bool) {
+    func requestWeighing(isTight: Bool, round: Int64) {
         let last = weighing.withLock { $0 }
-        guard retentionWhenFreeing != nil, last.isDue(isTight: isTight) else { return }
+        guard retentionWhenFreeing != nil, last.isDue(isTight: isTight, round: round) else { return }
         // A state that was not worth a snapshot while the disk had room may be worth one now.
         let isWeighed = last.index == applied.load(ordering: .relaxed) && !isWorthFreeing(last.bytes, isTight: isTight)
         guard !isWeighed, isTight || replaceableBytes >= Self.gainBytesMin else { return }

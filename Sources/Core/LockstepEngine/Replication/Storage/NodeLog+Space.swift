@@ -7,7 +7,9 @@ extension NodeLog {
     private static let namedGroupsMax = 256
 
     /// Returns the present budget; nil if the disk does not tell its size. It blocks.
-    package func measureDisk() -> DiskBudget? {
+    ///
+    /// - Parameter countingGarbage: True if the files that the node is about to delete count as free space.
+    package func measureDisk(countingGarbage: Bool = false) -> DiskBudget? {
         let unfinished = diskWatch.unfinishedBytes.load(ordering: .relaxed)
         guard let space = store.disk.space else { return nil }
         var reserve = 0
@@ -16,8 +18,10 @@ extension NodeLog {
             reserve += max(history.restartBytes, self[GroupID(name)]?.weighedBytes ?? 0)
             kept += history.snapshots.first.map(history.bytes(from:)) ?? 0
         }
+        let garbage = countingGarbage ? store.garbageBytes() : 0
         return DiskBudget(
-            total: space.totalBytes, free: space.freeBytes, history: kept, reserve: reserve, unfinished: unfinished,
+            total: space.totalBytes, free: space.freeBytes + garbage, history: kept, reserve: reserve,
+            unfinished: unfinished,
             wasShort: diskWatch.pressure >= .short)
     }
 

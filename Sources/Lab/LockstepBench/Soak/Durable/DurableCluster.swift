@@ -115,7 +115,7 @@ final class DurableCluster: SoakCluster {
         report[.damages] += 1
     }
 
-    /// Fills the first member's disk. That member must be demoted or end, the others must go on, and it must come back once there is room.
+    /// Fills the first member's disk. That member must end, because it is demoted or cannot write. The others must go on, and it must come back once there is room.
     private func fill(_ small: SmallFileSystem) throws {
         try fleet.restore()
         report.tell("The disk of \(names[0]) is filled.")
