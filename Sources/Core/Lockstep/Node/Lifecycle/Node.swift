@@ -195,8 +195,10 @@ public final class Node: Sendable {
     /// after it: a value below ``NodeConfiguration/failureTimeout`` is no sign of trouble.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
-    /// The memory that was left in the node's container at the last sample; nil without a memory limit.
-    package var freeContainerBytes: Int? { lifecycle.incarnation.registry.freeContainerBytes }
+    /// The bytes of memory that a service may take for requests and replies; nil if the node has no memory limit.
+    ///
+    /// The node samples its memory ten times a second, and assumes that its limit is four fifths of its container.
+    public var freeContainerBytes: Int? { lifecycle.incarnation.registry.freeContainerBytes }
 
     /// A value that a library keeps with this node until the node leaves: one of each type, made when it is first asked
     /// for.

@@ -78,6 +78,9 @@ extension LockstepError {
         )
     }
 
-    /// True for a refusal that is due to a disk, and not to memory. Only the code and the message of an error pass between members.
-    package var isDiskNearlyFull: Bool { code == .overloaded && message.contains("The disk is nearly full") }
+    /// True if an update was refused with `overloaded` because of a member's disk, and not because of memory or load.
+    public var isDiskNearlyFull: Bool {
+        // Only the code and the message of an error pass between members.
+        code == .overloaded && message.contains("The disk is nearly full")
+    }
 }
