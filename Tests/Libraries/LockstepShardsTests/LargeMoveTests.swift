@@ -296,18 +296,25 @@ struct LargeMoveTests {
     @Test("When a member dies during the check of a resize, no other member runs the same decoders")
     func dyingChecker() async throws {
         try await withTestCluster(of: 3) { cluster in
-            _ = try await cluster.host("silos", shards: 1) { Silos(actorSystem: $0) }
+            let members = try await cluster.host("silos", shards: 1) { Silos(actorSystem: $0) }
             let client = try await cluster["a"].connectClient()
             let silos = try await client.shards(Silos.self, "silos")
             try await silos.add(texts, to: "a")
+            // A replica that ran the update later would hash the slow element, and stop its poller.
+            for name in cluster.names { #expect(try await members[name].texts(of: "a").count == texts.count) }
             Grain.waits.store(0, ordering: .relaxed)
             Grain.rounds.withLock { $0 = 0 }
             defer { Grain.rounds.withLock { $0 = nil } }
             let resize = Task { try await silos.shards.resize(to: 2) }
             try await waitUntil { Grain.waits.load(ordering: .relaxed) > 0 }
-            let request = MoveCheck.Request(attempt: 0, slots: Slot.all, spareBytes: .max)
-            let checker = try await silos.shards.groups.checkMove(request, at: 0, within: .seconds(60)).checker
-            try await cluster.crash(cluster.names.filter { try cluster[$0].membership.view.me.incarnation == checker })
+            let request = MoveCheck.Request(attempt: 0, slots: 0..<0, spareBytes: .max)
+            var checkers: [String] = []
+            for name in cluster.names {
+                let check = try await members[name].shards.groups.checkMove(request, at: 0, within: .seconds(60))
+                if check.checker != nil { checkers.append(name) }
+            }
+            try #require(checkers.count == 1)
+            try await cluster.crash(checkers)
             let error = await #expect(throws: LockstepError.self) { try await resize.value }
             #expect(error?.message.contains("fix the decoder") == true)
             #expect(Grain.waits.exchange(0, ordering: .relaxed) == 1)

@@ -173,12 +173,16 @@ extension MeshLoop {
         link.memory?.close()
         link.memory = nil
         advance(link, to: .ended)
-        link.reason = sentence
         guard plan.network?.rdma.isRequired != true else {
             return giveUp(link, to: other, because: FabricError(sentence))
         }
-        plan.logger.warning("RDMA is not used", metadata: ["node": "\(other.name)", "because": "\(sentence)"])
+        noteAvoidedRDMA(sentence, to: other, on: link)
         if node != nil { send(.noRDMA(sentence: sentence.cutToSentence), on: link) }
         if link.called != nil { callBranches(of: link, other) }
+    }
+
+    func noteAvoidedRDMA(_ sentence: String, to node: MeshNode, on link: MeshConnection) {
+        link.reason = sentence
+        plan.logger.warning("RDMA is not used", metadata: ["node": "\(node.name)", "because": "\(sentence)"])
     }
 }

@@ -23,6 +23,9 @@ extension MeshLoop {
             offerSmallerPackets(to: node, on: link)
         case (.noRDMA(let sentence), _?) where !link.isWhole && !(link.memory is any StreamMemory):
             avoidRDMA(sentence, telling: nil, on: link)
+        case (.noRDMA(let sentence), let node?) where !link.isWhole && link.called == nil:
+            // A branch has its own socket, and has overtaken this message. The memory for TCP is there already.
+            noteAvoidedRDMA(sentence, to: node, on: link)
         case (.reject(_, let sentence), let node?) where !link.isWhole:
             drop(link)
             plan.handler(.failed(node, .refused(sentence)))
