@@ -48,6 +48,11 @@ distributed actor Silos {
         silos[key, default: Silo()].grains += texts.map { Grain($0) }
     }
 
+    @Keyed(by: "keys")
+    distributed func add(_ text: String, toEach keys: [String]) {
+        for key in keys { silos[key, default: Silo()].grains.append(Grain(text)) }
+    }
+
     @Keyed(by: "key") @Query
     distributed func texts(of key: String) -> [String] { silos[key]?.grains.map(\.text) ?? [] }
 }
@@ -125,6 +130,32 @@ struct LargeMoveTests {
         }
     }
 
+    @Test("A call that waits for a moving slot does not hold up its other keys")
+    func waitingCall() async throws {
+        try await withCluster(of: 1) { nodes in
+            let silos = try await nodes[0].host("silos", shards: 1) { Silos(actorSystem: $0) }
+            try await silos.add(texts, to: "a")
+            Grain.waits.store(0, ordering: .relaxed)
+            Grain.rounds.withLock { $0 = 0 }
+            defer { Grain.rounds.withLock { $0 = nil } }
+            let move = Task { try await moveWithoutEarlyCheck(silos, toShards: 2) }
+            try await waitUntil { Grain.waits.exchange(0, ordering: .relaxed) > 0 }
+
+            let target = try await silos.shards.shard(1).group
+            try await silos.shards.verify()
+            let updates = try await target.status().updates
+            async let waiting: Void = silos.add("last", toEach: ["b", "d", "a"])
+            try await waitUntil { try await target.status().updates > updates }
+            try await silos.add("first", toEach: ["b", "d"])
+            #expect(try await silos.texts(of: "d") == ["first"])
+
+            Grain.rounds.withLock { $0 = nil }
+            try await waiting
+            try await move.value
+            #expect(try await silos.texts(of: "b") == ["first", "last"])
+        }
+    }
+
     @Test("An entry that grows while its target is down is checked against the free memory")
     func lateGrowth() async throws {
         try await withTestCluster(of: 3, durable: true, configure: { $0.memoryLimitBytes = .max }) { cluster in
@@ -151,7 +182,6 @@ struct LargeMoveTests {
             try await crates.add(Array(repeating: 7, count: 3 << 20), to: ["a"])
             try MemoryWatch(limitBytes: 100 << 20, cluster[source].lifecycle.incarnation.registry)?.note(
                 usedBytes: 80 << 20)
-            try await Task.sleep(for: .milliseconds(300))
             try await cluster.start([target])
             _ = try await host(on: target)
             let error = await #expect(throws: LockstepError.self) { try await move.value }

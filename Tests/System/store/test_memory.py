@@ -101,6 +101,17 @@ def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(shar
         assert store.peak() < CONTAINER
 
 
+def test_a_command_that_would_copy_too_much_between_shards_is_refused():
+    with LimitedStore("--shards=4") as store:
+        client = store.connect(0)
+        for number in range(100):
+            client("SADD", "b", *[b"%d:%d" % (number, part) + VALUE for part in range(100)])
+        for command in (["RENAME", "b", "a"], ["SINTER", "b", "a"], ["EVAL", "return 1", 2, "b", "a"]):
+            assert "hash tag" in client(*command)
+        assert client("SCARD", "b") == 10_000
+        assert store.peak() < CONTAINER
+
+
 def test_many_consumers_of_large_records():
     record = VALUE * 800
     with LimitedStore() as store, ThreadPoolExecutor(40) as pool:

@@ -27,6 +27,8 @@ final class ShardRouter: Sendable {
     private static let alarmSpacing: Int64 = 2_000_000
     /// The nanoseconds for which a shard that has answered a probe counts as serving.
     private static let probeValidity: Int64 = 100_000_000
+    /// The time for which an awaited transaction keeps later calls at its gates. The gates spare the shards conflicts, but a move takes long.
+    private static let gateTime = Duration.milliseconds(100)
 
     /// An update on its way to its shard.
     ///
@@ -37,6 +39,11 @@ final class ShardRouter: Sendable {
         let slot: Int
         /// All slots, if the call has several; otherwise empty.
         let slots: [Int]
+        /// True if the caller makes no further call before the outcome.
+        let isAwaited: Bool
+        /// The time from which later calls may pass this call; never unless it is awaited and postponed.
+        @exclusivity(unchecked) var yieldsAt = Int64.max
+        @exclusivity(unchecked) var hasLeftGates = false
         let deadline: Int64
         let reply = PendingReply()
         /// The number of gates at which it is not this call's turn yet.
@@ -46,7 +53,8 @@ final class ShardRouter: Sendable {
         /// True if the deadline has passed before the call was sent.
         @exclusivity(unchecked) var isDropped = false
 
-        init(_ call: EncodedCall, slot: Int, slots: [Int], deadline: Int64) {
+        init(_ call: EncodedCall, slot: Int, slots: [Int], deadline: Int64, isAwaited: Bool) {
+            self.isAwaited = isAwaited
             self.call = call
             self.slot = slot
             self.slots = slots
@@ -150,12 +158,15 @@ final class ShardRouter: Sendable {
     // MARK: - Submitting
 
     /// Gives an update its place among the calls of its slots, and returns its reply.
-    nonisolated(nonsending) func submit(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
+    nonisolated(nonsending) func submit(
+        _ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64, isAwaited: Bool = false
+    ) async throws
         -> PendingReply
     {
         try keys.check()
         let slots = keys.others.isEmpty || injectedBug == .pipeline ? [] : keys.sorted.map(Slot.of).withoutRepeats
-        let routed = Routed(call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline)
+        let routed = Routed(
+            call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline, isAwaited: isAwaited)
         if slots.count > 1 { try await waitForShards(of: slots, by: deadline) }
         while true {
             try Task.checkCancellation()
@@ -268,14 +279,20 @@ final class ShardRouter: Sendable {
     private func finish(_ routed: Routed, _ state: inout State) {
         state.calls -= 1
         state.bytes -= routed.call.arguments.count
+        leaveGates(routed, &state)
+        // Waiting callers go on at half of the limits, so that they are not woken for each single call.
+        if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
+    }
+
+    /// Lets the later calls for the slots of a call go on.
+    private func leaveGates(_ routed: Routed, _ state: inout State) {
+        guard !exchange(&routed.hasLeftGates, with: true) else { return }
         if routed.slots.isEmpty { leave(routed.slot, &state) }
         for slot in routed.slots {
             state.gates[slot]?.calls.removeFirst()
             state.gates[slot]?.isOpen = false
             advanceGate(of: slot, &state)
         }
-        // Waiting callers go on at half of the limits, so that they are not woken for each single call.
-        if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
     }
 
     /// Notes the end of a call that has only one slot.
@@ -286,7 +303,7 @@ final class ShardRouter: Sendable {
 
     // MARK: - Calls that their callers send
 
-    /// Does the same as ``submit(_:_:by:)`` for a caller that waits for the reply next.
+    /// Does the same as ``submit(_:_:by:isAwaited:)`` for a caller that waits for the reply next.
     nonisolated(nonsending) func run(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
         -> PendingReply
     {
@@ -295,7 +312,7 @@ final class ShardRouter: Sendable {
         // A batch has no tracing context, and a method must not see one only at times.
         let mayTravelAlone = keys.others.isEmpty && CallBaggage.current() == nil
         guard mayTravelAlone, let (shard, group) = state.withLock({ takeIdleLane(for: slot, &$0) }) else {
-            return try await submit(call, keys, by: deadline)
+            return try await submit(call, keys, by: deadline, isAwaited: true)
         }
         return try await sendAlone(call, of: slot, to: shard, through: group, by: deadline)
     }
@@ -328,7 +345,7 @@ final class ShardRouter: Sendable {
         let reply = try await group.ending(by: deadline).reply(toUpdate: call)
         guard let failure = reply.failure else { return reply }
         // The shard may have redirected or postponed the call, which goes on as if it had been a batch.
-        let routed = Routed(call, slot: slot, slots: [], deadline: deadline)
+        let routed = Routed(call, slot: slot, slots: [], deadline: deadline, isAwaited: true)
         state.withLock { state in
             setAlarm(by: deadline, &state)
             state.calls += 1
@@ -459,7 +476,9 @@ final class ShardRouter: Sendable {
             state.lanes[shard].window.note(outcomes)
             for (routed, outcome) in zip(exchange(&state.lanes[shard].sent, with: []), outcomes) {
                 switch outcome.error.flatMap({ $0 as? Redirection }) {
-                case .postponed(let ticket): state.lanes[shard].postponed[ticket] = routed
+                case .postponed(let ticket):
+                    state.lanes[shard].postponed[ticket] = routed
+                    if routed.isAwaited { routed.yieldsAt = Self.gateTime.deadline }
                 case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
                     state.owners[routed.slot] = Int16(owner)
                     routed.hops += 1
@@ -536,6 +555,12 @@ final class ShardRouter: Sendable {
             if let routed = state.lanes[shard].postponed.removeValue(forKey: ticket) { finish(routed, &state) }
         }
         let tickets = state.lanes[shard].postponed.keys.sorted()
+        let present = now()
+        for ticket in tickets {
+            if let routed = state.lanes[shard].postponed[ticket], routed.yieldsAt <= present {
+                leaveGates(routed, &state)
+            }
+        }
         // A busy lane takes the fetched tickets along with its next calls.
         if state.lanes[shard].fetched.count > Self.fetchedTicketsMax { wake(shard, &state) }
         state.lanes[shard].isPolling = !tickets.isEmpty

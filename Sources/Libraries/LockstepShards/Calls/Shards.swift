@@ -196,7 +196,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         }
         let read = try ShardMethod.read.call(OrderedQuery(call: call, keys: optimistic.keys))
         do {
-            return try await router.submit(read, keys, by: deadline).value()
+            return try await router.submit(read, keys, by: deadline, isAwaited: true).value()
         } catch let error as LockstepError where error.code == .outcomeUnknown {
             try Task.checkCancellation()
             throw LockstepError(

@@ -1,4 +1,6 @@
-/// The state of the check of slots that may be large. The check runs in the background while the slots are held.
+import DequeModule
+
+/// The state of the check of the slots that move next. The slots are held meanwhile.
 @Wire
 enum SlotCheck: Codable, Sendable {
     case pending, passed, failed
@@ -32,10 +34,7 @@ extension ShardUpdate {
     func firstChunk(of slots: Range<Int>) -> Chunk {
         var first = firstSlots(of: slots)
         while true {
-            var work = KeyedMapVisit(.copy, slots: [first])
-            work.bytesLeft = shard.tuning.chunkBytes
-            work.sizeLimit = .stopAbove(shard.tuning.inlineBytes)
-            visitMaps(&work)
+            let work = weigh(first)
             guard let stop = work.stopDigest else {
                 let bytes = shard.tuning.chunkBytes - work.bytesLeft
                 return Chunk(slots: first, contents: (work.copiedCounts.reduce(0, +), bytes))
@@ -43,6 +42,15 @@ extension ShardUpdate {
             guard first.count > 1 else { return Chunk(slots: first) }
             first = first.prefix(max(1, Slot.of(digest: stop) - first.lowerBound))
         }
+    }
+
+    /// Encodes the entries of some slots, up to the size of a chunk.
+    private func weigh(_ slots: Range<Int>) -> KeyedMapVisit {
+        var work = KeyedMapVisit(.copy, slots: [slots])
+        work.bytesLeft = shard.tuning.chunkBytes
+        work.sizeLimit = .stopAbove(shard.tuning.inlineBytes)
+        visitMaps(&work)
+        return work
     }
 
     // MARK: - Before a resize
@@ -103,9 +111,37 @@ extension ShardUpdate {
 
     // MARK: - During a move
 
-    /// Holds some slots, so that their entries stay as they are checked. Returns a receipt with the state of the check.
-    func holdAndCheck(_ slots: Range<Int>) -> PartReceipt {
+    /// Holds some slots, so that their entries stay as they are checked.
+    func hold(_ slots: Range<Int>) throws {
         for slot in slots { shard.state.holds[slot, default: SlotHold()].isArriving = true }
+        var released: Deque<Int> = []
+        for slot in slots {
+            for var transaction in shard.state.holds[slot]?.queue ?? [] {
+                try releaseSlots(of: &transaction, &released)
+                shard.state.holds[slot]?.queue.removeFirst()
+                shard.state.holds[slot]?.queue.append(transaction)
+            }
+        }
+        try drain(released)
+    }
+
+    /// Returns a receipt with the state of the check of held slots. They may have grown since they were chosen.
+    func check(_ slots: Range<Int>) -> PartReceipt {
+        let verdict = isSmall(slots) ? checkAtOnce(slots) : checkInBackground(slots)
+        return PartReceipt(
+            entryCounts: [:], isLast: true, nextSlots: slots, check: verdict,
+            pause: verdict == .pending ? shard.moveWork.check.pause : 0)
+    }
+
+    private func isSmall(_ slots: Range<Int>) -> Bool {
+        !shard.moveWork.check.hasBegun && weigh(slots).stopDigest == nil
+    }
+
+    private func checkAtOnce(_ slots: Range<Int>) -> SlotCheck {
+        visit(KeyedMapVisit(.check, slots: [slots])).obstacle == nil ? .passed : .failed
+    }
+
+    private func checkInBackground(_ slots: Range<Int>) -> SlotCheck {
         let inline = shard.tuning.worksInline
         let check = shard.moveWork.check.poll(inline: inline) {
             // A poller that waited for the members would wait for itself.
@@ -126,9 +162,7 @@ extension ShardUpdate {
                 return (memory == nil ? .failed : verdictOnForms(), memory)
             }
         }
-        return PartReceipt(
-            entryCounts: [:], isLast: true, nextSlots: slots, check: check?.verdict ?? .pending,
-            pause: check == nil ? shard.moveWork.check.pause : 0)
+        return check?.verdict ?? .pending
     }
 
     /// Returns true if the shard may give up the next slots of an order.
@@ -138,8 +172,8 @@ extension ShardUpdate {
         if let period = shard.tuning.obstaclesOneIn, StableHash.mix(system.context.version, 0).isMultiple(of: period) {
             return false
         }
-        if let check = order.check { return check == .passed }
-        return visit(KeyedMapVisit(.check, slots: [slots])).obstacle == nil
+        let verdict = order.check ?? checkAtOnce(slots)
+        return verdict == .passed
     }
 }
 

@@ -4,8 +4,6 @@ import DequeModule
 extension ShardUpdate {
     /// The size after which a part gets no further entry: half of a shard's default ring.
     private static let partBytes = 1 << 15
-    /// The time for which small slots count as small. A receipt can take much longer if its target is down.
-    private static let weightLifetime = Duration.milliseconds(250)
 
     /// Queues an order of the map, and begins the order unless another order is under way.
     func begin(_ order: MoveOrder) throws {
@@ -24,9 +22,8 @@ extension ShardUpdate {
     private func receipt(for entryCounts: [String: Int], isLast: Bool) -> PartReceipt {
         var receipt = PartReceipt(entryCounts: entryCounts, isLast: isLast)
         guard isLast, let slots = shard.state.orders.first?.slots.first else { return receipt }
-        let chunk = firstChunk(of: slots)
-        receipt.nextSlots = chunk.slots
-        if chunk.contents == nil { receipt.check = .pending } else { receipt.weighedAt = system.context.now }
+        receipt.nextSlots = firstChunk(of: slots).slots
+        receipt.check = .pending
         return receipt
     }
 
@@ -38,8 +35,7 @@ extension ShardUpdate {
         guard !shard.state.orders.isEmpty else { return }
         shard.state.orders[0].nextSlots = receipt.nextSlots
         shard.state.orders[0].nextPiece = receipt.nextPiece
-        let mayHaveGrown = receipt.weighedAt.map { $0 + Self.weightLifetime < system.context.now } ?? false
-        shard.state.orders[0].check = mayHaveGrown ? .pending : receipt.check
+        shard.state.orders[0].check = receipt.check
         if let leaving = shard.state.leaving, receipt.isLast || !receipt.entryCounts.isEmpty {
             var removal = KeyedMapVisit(.remove, slots: [leaving])
             if receipt.isLast {
@@ -51,7 +47,11 @@ extension ShardUpdate {
             }
             removeMovedEntries(by: removal)
         }
-        if let pause = receipt.pause { try sendNextPart(afterMicroseconds: pause) } else { try noteReceipt() }
+        switch receipt.pause {
+        case nil: try noteReceipt()
+        case 0: try sendNextPart()
+        case let pause?: try sendNextPart(afterMicroseconds: pause)
+        }
     }
 
     /// Sends the next part, after the order's pause unless calls wait for that part.
@@ -81,8 +81,8 @@ extension ShardUpdate {
         } else if let slots = order.slots.first {
             let next = order.nextSlots ?? firstSlots(of: slots)
             guard order.check != .pending else {
-                part.receipt = holdAndCheck(next)
-                return try send(.part(part), to: order.to)
+                try hold(next)
+                return try send(.received(check(next)), to: index)
             }
             guard canMove(next, of: order) else {
                 shard.moveWork.check.discard()
@@ -132,6 +132,8 @@ extension ShardUpdate {
         shard.state.pointers.assign(slots, to: target)
         var holds: [Int: SlotHold] = [:]
         for slot in slots where !shard.state.holds.isEmpty { holds[slot] = shard.state.holds.removeValue(forKey: slot) }
+        // The target holds the slots anew if more than one part comes.
+        holds = holds.filter { $1.isLent || !$1.queue.isEmpty }
         for slot in holds.keys where injectedBug == .loanStays { holds[slot]?.isLent = false }
         for slot in holds.keys where injectedBug == .queueStays { holds[slot]?.queue = [] }
         return holds

@@ -49,8 +49,8 @@ struct OptimisticRead: Sendable {
         for start in stride(from: 0, to: others.count, by: Self.copiesAtOnce) {
             let steps = others[start...].prefix(Self.copiesAtOnce).map { ($0, ReadStep(keys: $1, work: .copy(call))) }
             for case .copy(let copy) in try await askAll(steps) { copies.append(copy) }
-            guard copies.reduce(0, { $0 + $1.byteCount }) <= ShardUpdate.loanBytesMax else {
-                return EncodedOutcome(EncodedAnswer(failure: ShardUpdate.tooLarge))
+            guard copies.reduce(0, { $0 + $1.byteCount }) <= LoanLimit.usual.bytes else {
+                return EncodedOutcome(EncodedAnswer(failure: LoanLimit.usual.error))
             }
         }
         func askRunner(to work: ReadStep.Work) async throws -> ReadStep.Answer {

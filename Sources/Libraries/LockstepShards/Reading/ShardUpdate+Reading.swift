@@ -53,9 +53,11 @@ extension ShardUpdate {
             return .copy(copy)
         }
         var work = KeyedMapVisit(.copy, keys: keys)
-        work.bytesLeft = Self.loanBytesMax
+        let limit = loanLimit(of: call)
+        work.bytesLeft = limit.bytes
+        work.sizeLimit = limit.ofEntry
         visitMaps(&work)
-        guard work.bytesLeft > 0 else { throw Self.tooLarge }
+        guard work.bytesLeft > 0 else { throw limit.error }
         // The transaction that follows the conflicts meets the error again, and explains it.
         guard work.failure == nil, let entries = try? outgoing(work.copied) else { return Self.conflict }
         copy.entries = entries

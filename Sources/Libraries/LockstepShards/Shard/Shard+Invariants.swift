@@ -44,8 +44,9 @@ extension Shard {
             try require(hold.isLent && hold.isArriving, "slot \(slot) has not taken its returned loan back")
         }
         for transaction in hold.queue {
-            try require(
-                transaction.keys.first.map(Slot.of) == slot, "a transaction waits at slot \(slot) for another slot")
+            let holdsNoSlot = transaction.borrowed.isEmpty && transaction.split?.value.reports.isEmpty != false
+            let awaited = transaction.keys.prefix(holdsNoSlot ? .max : 1)
+            try require(awaited.map(Slot.of).contains(slot), "a transaction waits at slot \(slot) for another slot")
             // Transactions that take their slots in one order cannot deadlock.
             let keys = transaction.borrowed.flatMap(\.keys) + transaction.keys
             try require(keys == keys.sorted(), "a transaction at slot \(slot) takes its keys out of order")

@@ -146,9 +146,7 @@ struct PartReceipt: Codable, Sendable {
     var nextSlots: Range<Int>?
     /// Nil unless the part is a piece, and not the last piece.
     var nextPiece: LargeEntry.Offset?
-    /// The time at which ``nextSlots`` were found to be small.
-    var weighedAt: Timestamp?
-    /// Nil unless ``nextSlots`` are checked in the background.
+    /// Nil unless the receipt has ``nextSlots``.
     var check: SlotCheck?
     /// The microseconds until the next part, in place of the usual pause.
     var pause: Int?

@@ -4,8 +4,6 @@ import DequeModule
 extension ShardUpdate {
     /// The most calls that wait for one slot before tasks are refused. The queue is replicated state, so it needs a bound.
     private static let queueMax = 1 << 16
-    /// The most bytes that a call borrows. It is no setting, because all replicas must decide alike.
-    static let loanBytesMax = 256 << 20
 
     /// Takes an update that cannot run now, and returns the answer to its caller.
     ///
@@ -90,19 +88,21 @@ extension ShardUpdate {
         if let split = transaction.split.take()?.value {
             return try advance(transaction, split, whileFree: isFree, &released)
         }
+        let call = transaction.call
         let home = transaction.home ?? index
+        lazy var limit = loanLimit(of: call)
         while home != index || !transaction.keys.allSatisfy(isFree) {
             guard !transaction.keys.isEmpty else { return try send(.visit(transaction), to: home) }
             let slot = Slot.of(digest: transaction.keys[0])
-            guard isFree(transaction.keys[0]) else { return try waitOrTravel(transaction) }
+            guard isFree(transaction.keys[0]) else { return try waitOrTravel(transaction, &released) }
             let keys = Array(transaction.keys.prefix { Slot.of(digest: $0) == slot })
-            let copy = extractForTravel(.copy, keys)
+            let copy = extractForTravel(.copy, keys, within: limit.ofEntry)
             if let error = copy.failure {
                 return try finish(transaction, with: Self.notEncoded(error, hasRun: false), &released)
             }
             transaction.borrowedBytes.value += copy.copied.reduce(0) { $0 + $1.bytes.count }
-            guard transaction.borrowedBytes.value <= Self.loanBytesMax else {
-                return try finish(transaction, with: EncodedOutcome(.failure(Self.tooLarge)), &released)
+            guard copy.isComplete, transaction.borrowedBytes.value <= limit.bytes else {
+                return try finish(transaction, with: EncodedOutcome(.failure(limit.error)), &released)
             }
             shard.state.holds[slot, default: SlotHold()].isLent = true
             transaction.keys.removeFirst(keys.count)
@@ -113,15 +113,36 @@ extension ShardUpdate {
     }
 
     /// Queues a transaction at its next slot, or sends the transaction after that slot.
-    func waitOrTravel(_ transaction: CrossShardTransaction) throws {
+    func waitOrTravel(_ transaction: consuming CrossShardTransaction, _ released: inout Deque<Int>) throws {
         let slot = Slot.of(digest: transaction.keys[0])
         guard shard.owns(slot) else { return try send(.visit(transaction), to: shard.state.pointers[slot]) }
+        if shard.state.holds[slot]?.isArriving == true { try releaseSlots(of: &transaction, &released) }
         shard.state.holds[slot, default: SlotHold()].queue.append(transaction)
     }
 
+    /// Lets a transaction begin again in its turn, so that its other slots do not wait for a move too.
+    ///
+    /// The calls of timers and of groups keep their slots, because only the queues keep these calls in order.
+    func releaseSlots(of transaction: inout CrossShardTransaction, _ released: inout Deque<Int>) throws {
+        guard case .ticket = transaction.caller, shard.state.keysOwnWork == true else { return }
+        if let locked = transaction.split?.value.reports.keys.sorted() {
+            try unlock(locked, &released)
+            transaction.split?.value.reports = [:]
+            transaction.keys = locked.map { KeyPosition(firstIn: $0).rawValue } + transaction.keys
+        }
+        let loans = exchange(&transaction.borrowed, with: [])
+        for loan in loans { try giveBack(loan, &released) }
+        transaction.keys = loans.flatMap(\.keys) + transaction.keys
+        transaction.borrowedBytes.value = 0
+    }
+
     /// Copies or takes the entries of some keys, in the form in which they travel.
-    private func extractForTravel(_ work: KeyedMapVisit.Work, _ keys: [UInt64]) -> KeyedMapVisit {
-        var extracted = visit(KeyedMapVisit(work, keys: keys))
+    private func extractForTravel(
+        _ work: KeyedMapVisit.Work, _ keys: [UInt64], within limit: KeyedMapVisit.SizeLimit = .message
+    ) -> KeyedMapVisit {
+        var extracted = KeyedMapVisit(work, keys: keys)
+        extracted.sizeLimit = limit
+        extracted = visit(extracted)
         do {
             extracted.copied = try outgoing(extracted.copied)
         } catch {
@@ -238,12 +259,6 @@ extension ShardUpdate {
         let reason = (error as? LockstepError)?.message ?? "Encoding it throws \(error). Fix its `encode(to:)`."
         let message = "An entry cannot travel between shards. \(reason) \(consequence)."
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
-    }
-
-    static var tooLarge: LockstepError {
-        let message =
-            "The method did not run, because it would borrow more than \(loanBytesMax) bytes from shards. Name fewer keys."
-        return LockstepError(.messageTooLarge, message)
     }
 
     private static var notDecoded: EncodedOutcome {

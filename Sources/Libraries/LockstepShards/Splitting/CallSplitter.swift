@@ -7,6 +7,9 @@ public protocol CallSplitter: LocalKeysUser {
     /// Returns the parts of a call, in the slots of its named keys; nil if the call needs all its entries in one shard. Changes nothing.
     func split(_ call: inout Delivery) throws -> SplitCall?
 
+    /// Returns the most bytes that a call may borrow if it is not split; nil for the usual limit. Reads only the call.
+    func loanBytesMax(of call: inout Delivery) throws -> Int?
+
     /// Returns a report for each part, whose slots this shard has. Changes nothing. An error ends the call without any effect.
     func prepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes
 
@@ -17,6 +20,11 @@ public protocol CallSplitter: LocalKeysUser {
     ///
     /// Other slots may have run their parts already. So an error stops all shards with `shardsInconsistent`.
     func commit(_ parts: SlotBytes, header: [UInt8]) throws
+}
+
+extension CallSplitter {
+    /// Returns nil.
+    public func loanBytesMax(of call: inout Delivery) throws -> Int? { nil }
 }
 
 /// Some bytes for each of some slots.
@@ -62,12 +70,11 @@ public struct SplitCall: Sendable {
 // Runs the actor's own methods in its isolation.
 extension CallSplitter {
     nonisolated func runSplit(_ call: EncodedCall) throws -> SplitCall? {
-        try inIsolation { actor in
-            try call.arguments.withUnsafeBytes { arguments in
-                var delivery = Delivery(call.method, arguments, nil)
-                return try actor.split(&delivery)
-            }
-        }
+        try inIsolation { actor in try call.withDelivery { try actor.split(&$0) } }
+    }
+
+    nonisolated func runLoanBytesMax(_ call: EncodedCall) throws -> Int? {
+        try inIsolation { actor in try call.withDelivery { try actor.loanBytesMax(of: &$0) } }
     }
 
     nonisolated func runPrepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
@@ -80,5 +87,14 @@ extension CallSplitter {
 
     nonisolated func runCommit(_ parts: SlotBytes, header: [UInt8]) throws {
         try inIsolation { try $0.commit(parts, header: header) }
+    }
+}
+
+extension EncodedCall {
+    fileprivate func withDelivery<Value>(_ body: (inout Delivery) throws -> Value) rethrows -> Value {
+        try arguments.withUnsafeBytes { arguments in
+            var delivery = Delivery(method, arguments, nil)
+            return try body(&delivery)
+        }
     }
 }

@@ -21,7 +21,7 @@ extension ShardUpdate {
     /// Returns the reports on some parts.
     func reports(on parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
         let reports = try splitter.runPrepare(parts, header: header)
-        guard reports.byteCount <= Self.loanBytesMax else { throw Self.tooLarge }
+        guard reports.byteCount <= LoanLimit.usual.bytes else { throw LoanLimit.usual.error }
         // The slots of the reports are those that get the decision.
         return parts.keys.reduce(into: [:]) { $0[$1] = reports[$1] ?? [] }
     }
@@ -29,7 +29,7 @@ extension ShardUpdate {
     /// Returns the outcome of a split call, and the parts that run in place of the prepared parts.
     func decide(_ rule: [UInt8], reports: SlotBytes, header: [UInt8]) -> (EncodedOutcome, SlotBytes) {
         do {
-            guard reports.byteCount <= Self.loanBytesMax else { throw Self.tooLarge }
+            guard reports.byteCount <= LoanLimit.usual.bytes else { throw LoanLimit.usual.error }
             let decision = try splitter.runDecide(rule, reports: reports, header: header)
             return (.result(decision.result), decision.replacements)
         } catch {
@@ -114,16 +114,15 @@ extension ShardUpdate {
         let slots = transaction.keys.prefix(while: isFree).map(Slot.of)
         do {
             if !slots.isEmpty { split.reports.merge(try lock(split.parts.only(slots), header: split.header)) { $1 } }
-            guard split.reports.byteCount <= Self.loanBytesMax else { throw Self.tooLarge }
+            guard split.reports.byteCount <= LoanLimit.usual.bytes else { throw LoanLimit.usual.error }
         } catch {
             try unlock(split.reports.keys, &released)
             return try finish(transaction, with: EncodedOutcome(EncodedAnswer(failure: error)), &released)
         }
         transaction.keys.removeFirst(slots.count)
-        for slot in slots { split.parts[slot] = nil }
         guard transaction.keys.isEmpty else {
             transaction.split = Unhashed(split)
-            return try waitOrTravel(transaction)
+            return try waitOrTravel(transaction, &released)
         }
         let (outcome, replacements) = decide(split.rule, reports: split.reports, header: split.header)
         try commit(split.reports.keys, replacing: replacements, &released)
@@ -133,7 +132,7 @@ extension ShardUpdate {
     // MARK: - The decision
 
     /// Unlocks some slots, whose parts do not run.
-    private func unlock(_ slots: some Collection<Int>, _ released: inout Deque<Int>) throws {
+    func unlock(_ slots: some Collection<Int>, _ released: inout Deque<Int>) throws {
         try commit(slots, replacing: slots.reduce(into: [:]) { $0[$1] = [] }, &released)
     }
 

@@ -3,8 +3,7 @@
 struct SplitProgress: Codable, Sendable {
     let header: [UInt8]
     let rule: [UInt8]
-    /// The parts that may have to be prepared yet.
-    var parts: SlotBytes
+    let parts: SlotBytes
     /// The reports of the slots that the transaction has locked.
     var reports: SlotBytes = [:]
 }

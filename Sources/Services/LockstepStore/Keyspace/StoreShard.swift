@@ -363,6 +363,11 @@ extension StoreShard: CallSplitter {
             header: WireWriter.bytes(of: header), rule: WireWriter.bytes(of: split.rule), parts: split.parts)
     }
 
+    func loanBytesMax(of call: inout Delivery) throws -> Int? {
+        guard Self.methodNames[call.method]?.hasSuffix("with:)") == true else { return nil }
+        return try (call.argument() as [Request]).first?.readBytesMax
+    }
+
     func prepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
         try withKeyspace(for: WireReader.value(in: header)) { try interpreter.rehearse(parts, $0) }
     }
