@@ -161,6 +161,7 @@ let package = Package(
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
         .library(name: "LockstepShards", targets: ["LockstepShards"]),
+        .library(name: "LockstepStorage", targets: ["LockstepStorage"]),
         .library(name: "LockstepStore", targets: ["LockstepStore"]),
         .library(name: "LockstepStreams", targets: ["LockstepStreams"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
@@ -236,6 +237,8 @@ let package = Package(
         .swift(
             "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
+        .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
+        .swift("Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepLog"]),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(
@@ -364,7 +367,7 @@ let package = Package(
             [
                 "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
                 "LockstepFiles", "LockstepKafka", "LockstepPipelines", "LockstepRedis", "LockstepSettings",
-                "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
+                "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ], exclude: ["Fixtures"]),
         .tests(
             "Libraries/LockstepCoordinationTests",
@@ -387,6 +390,9 @@ let package = Package(
         .tests(
             "Libraries/LockstepByzantineTests",
             ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
+        .tests(
+            "Libraries/LockstepStorageTests",
+            ["Lockstep", "LockstepLog", "LockstepProcesses", "LockstepStorage", "LockstepTesting"]),
         .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",

@@ -92,11 +92,13 @@ groups:
           summary: "{{ $labels.resource }} is nearly used up on {{ $labels.instance }}."
           reason: Five minutes exclude bursts. A ring or a transfer is full whenever its sender is fast, and a history once it is old enough, which is no fault.
       - alert: LockstepDiskFillsUp
-        expr: predict_linear(lockstep_resource_used{resource="disk_bytes"}[1h], 4 * 3600) > lockstep_resource_limit
+        expr: >-
+          predict_linear(lockstep_resource_used{resource="disk_reserve_bytes"}[1h], 4 * 3600)
+          > predict_linear(lockstep_resource_limit{resource="disk_reserve_bytes"}[1h], 4 * 3600)
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} will be full in four hours."
+          summary: "The disk of {{ $labels.instance }} will refuse growth in four hours."
           reason: Growth is refused before a disk is full, and the disks of replicas fill together. Half an hour outlasts a snapshot.
       - alert: LockstepMirrorLags
         expr: lockstep_mirror_lag_seconds > 10

@@ -1,9 +1,11 @@
+import Glibc
+
 /// A directory that is being filled with the history of another: a backup, or a restored data directory.
 package struct DirectoryCopy {
     /// The file that marks a copy until all of it is durable.
     static let marker = "unfinished"
-    /// The limit of snapshots that are opened ahead: half of the usual limit of a process.
-    private static let openFilesMax = 512
+    /// The limit of snapshot files that are opened ahead: half of the limit of this process.
+    private static var openFilesMax: Int { Int(getdtablesize()) / 2 }
     /// The bytes that are copied and flushed at once. The commits of a node on the same disk would wait behind one long flush.
     private static let stepBytes = 8 << 20
 
@@ -33,6 +35,7 @@ package struct DirectoryCopy {
         for (group, var history) in store.manifest.groups {
             // Closes the last extent: copied segments keep their former identity, and the numbers of new ones begin again.
             history.truncate(to: history.end)
+            if let first = history.snapshots.first { history.removeAll(before: first) }
             change(group, &history)
             manifest.groups[group] = history
         }
@@ -50,18 +53,14 @@ package struct DirectoryCopy {
     /// A running node frees its oldest files first, so the oldest segments are copied first. The node deletes snapshots,
     /// which stay readable once they are open, so the snapshots are opened before anything is copied.
     private func copyFiles(of histories: [GroupHistory], from source: any Disk) throws(LogError) {
-        let layers = histories.flatMap(\.snapshots).flatMap(\.layers)
         let extents = histories.flatMap(\.extents)
-        var sizes: [String: Int] = [:]
-        for layer in layers {
-            sizes[layer.file] = layer.bytes
-        }
+        var sizes = histories.flatMap(\.snapshots).fileSizes
+        let snapshotFiles = sizes.keys.sorted()
         for extent in extents {
             let usedBytes = extent.segment.archiveBytes ?? extent.bytes.upperBound
             sizes[extent.segment.file] = max(usedBytes, sizes[extent.segment.file, default: 0])
         }
 
-        let snapshotFiles = Set(layers.map(\.file)).sorted()
         var opened: [String: any DiskFile] = [:]
         for name in snapshotFiles.prefix(Self.openFilesMax) {
             opened[name] = try source.open(name, forWriting: false, isDirect: false)

@@ -13,6 +13,10 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var signedHead: SignedHead?
     /// The index of the last mark; nil if there is none, as in all directories of format 1.
     private var mark: UInt64?
+    /// The index from which entries are kept before the first snapshot, so that other members can catch up; nil if there are none.
+    package private(set) var earlyEntriesStart: UInt64?
+    /// True after a database file could not be read, until a start has read all those files.
+    package var needsScrub: Bool?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
@@ -37,11 +41,11 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var marked: UInt64 { mark ?? 0 }
 
     /// The names of the files that the history needs.
-    package var files: [String] { snapshots.flatMap(\.layers).map(\.file) + extents.map(\.segment.file) }
+    package var files: [String] { snapshots.fileSizes.keys.sorted() + extents.map(\.segment.file) }
 
-    /// Returns the bytes of a snapshot and of all that follows it. A layer that several snapshots share counts once.
+    /// Returns the bytes of a snapshot and of all that follows it. A file that several snapshots share counts once.
     package func bytes(from snapshot: Snapshot) -> Int {
-        Set(snapshots.drop { $0 != snapshot }.flatMap(\.layers)).reduce(0) { $0 + $1.bytes }
+        snapshots.drop { $0 != snapshot }.fileSizes.values.reduce(0, +)
             + logBytes(after: snapshot.position.index)
     }
 
@@ -95,15 +99,28 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Forgets a snapshot that cannot be read.
     mutating func removeLastSnapshot() { snapshots.removeLast() }
 
-    /// Forgets everything before a snapshot.
-    package mutating func removeAll(before snapshot: Snapshot) {
+    /// Forgets a snapshot between two other snapshots, and keeps its entries.
+    package mutating func removeSnapshot(at place: Int) { snapshots.remove(at: place) }
+
+    /// Forgets everything before a snapshot, except the entries among the last `logBytes` of the log.
+    package mutating func removeAll(before snapshot: Snapshot, keepingLogBytes logBytes: Int = 0) {
+        var start = earlyEntriesStart ?? snapshots.first?.position.index ?? .max
+        var bytes = self.logBytes(after: 0)
+        for extent in extents {
+            bytes -= extent.ownBytes
+            if bytes >= logBytes { start = max(start, extent.end) }
+        }
+        let keepsEarlyEntries = logBytes > 0 && start < snapshot.position.index
+        earlyEntriesStart = keepsEarlyEntries ? start : nil
         snapshots.removeAll { $0.position.index < snapshot.position.index }
-        extents.removeAll { $0.end <= snapshot.position.index }
+        let firstKept = earlyEntriesStart ?? snapshot.position.index
+        extents.removeAll { $0.end <= firstKept }
     }
 
     /// Voids everything after a position.
     package mutating func truncate(to position: LogPosition) {
         snapshots.removeAll { $0.position.index > position.index }
+        if snapshots.isEmpty { earlyEntriesStart = nil }
         outline.truncate(to: position)
         mark = mark.map { min($0, position.index) }
         if let head = signedHead, head.position.index > position.index { signedHead = nil }
@@ -116,6 +133,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Begins anew with snapshots of another log, and with the archives of the entries between those snapshots.
     package mutating func replace(with snapshots: [Snapshot], and archives: [Archive] = [], of other: LogOutline) {
         self.snapshots = snapshots
+        earlyEntriesStart = nil
         extents = archives.flatMap(\.extents)
         outline = other
         signedHead = nil

@@ -19,6 +19,9 @@ extension HistoryReader {
                 guard position == end else { throw missing(behind: position) }
             }
         }
+        for file in Set(history.snapshots.flatMap(\.databaseFiles)).sorted(by: { $0.file < $1.file }) {
+            try check { try verify(file) }
+        }
         if history.isDamaged { damage.append(missing(behind: history.end)) }
         // The entries behind several snapshots may lie in one damaged file.
         return damage.indices.filter { !damage[..<$0].contains(damage[$0]) }.map { damage[$0] }

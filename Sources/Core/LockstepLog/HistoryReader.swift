@@ -14,6 +14,13 @@ package struct HistoryReader: Sendable {
         try SnapshotReader(layer, on: disk)
     }
 
+    package func open(_ file: DatabaseFile) throws(LogError) -> DatabaseFile.Reader {
+        try DatabaseFile.Reader(file, on: disk)
+    }
+
+    /// The store whose files the reader reads.
+    package var store: LogStore { pin.store }
+
     /// Visits the records between two indices, in order.
     ///
     /// - Throws: ``LogError`` after the last record that can be read, or the error of `body`.
@@ -93,7 +100,13 @@ package struct HistoryReader: Sendable {
             verdicts[layer] = verdict
             return verdict
         }
-        while let last = history.snapshots.last, try !last.layers.allSatisfy(isLayerIntact) {
+        let readsAllFiles = history.needsScrub == true
+        func isFileIntact(_ file: DatabaseFile) throws -> Bool {
+            try isIntact { if readsAllFiles || !file.hasRows { try verify(file) } else { _ = try open(file) } }
+        }
+        while let last = history.snapshots.last,
+            try !last.layers.allSatisfy(isLayerIntact) || !last.databaseFiles.allSatisfy(isFileIntact)
+        {
             history.removeLastSnapshot()
         }
         var end = history.snapshots.last?.position ?? LogPosition()
@@ -107,6 +120,12 @@ package struct HistoryReader: Sendable {
             history.isDamaged = true
         }
         return damage
+    }
+
+    /// Reads all of a database file.
+    package func verify(_ file: DatabaseFile) throws(LogError) {
+        var reader = try open(file)
+        while try reader.next() != nil {}
     }
 
     /// Reads all frames of a layer.

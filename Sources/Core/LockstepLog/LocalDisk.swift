@@ -69,6 +69,19 @@ package struct LocalDisk: Disk {
         try attempt("sync", path) { fsync(directory.descriptor) }
     }
 
+    /// Makes a hard link to a file.
+    package func link(_ name: String, to target: String) throws(LogError) {
+        try attempt("make a hard link to", "\(path)/\(name)") { Glibc.link("\(path)/\(name)", target) }
+    }
+
+    /// Returns true if a file and another path are links to the same contents.
+    package func isLink(_ name: String, to other: String) -> Bool {
+        var one = stat()
+        var two = stat()
+        guard stat("\(path)/\(name)", &one) == 0, stat(other, &two) == 0 else { return false }
+        return (one.st_dev, one.st_ino) == (two.st_dev, two.st_ino)
+    }
+
     package func directory(at path: String) -> any Disk { LocalDisk(path) }
 }
 

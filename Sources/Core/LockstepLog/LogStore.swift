@@ -7,6 +7,7 @@ import Synchronization
 package final class LogStore: Sendable {
     package let disk: any Disk
     package let segmentBytes: Int
+    package let isWritable: Bool
     /// The copies of the manifest that could not be read.
     package let damagedManifests: [String]
     private let state: Mutex<State>
@@ -17,6 +18,7 @@ package final class LogStore: Sendable {
     private static let segmentPrefix = "segment-"
     private static let snapshotPrefix = "snapshot-"
     static let archivePrefix = "archive-"
+    static let databasePrefix = "database-"
     /// The limit of segments that are kept for another use. A disk without room for as many more keeps one.
     private static let sparesMax = 16
     /// The size of one write of the zeros that fill a new segment. A commit on the same disk waits for one such write at most.
@@ -100,6 +102,7 @@ package final class LogStore: Sendable {
         try manifest.readTail(on: disk)
         self.disk = disk
         self.segmentBytes = segmentBytes
+        isWritable = lock != nil
         damagedManifests = manifests.damaged
         state = Mutex(
             State(
@@ -126,9 +129,9 @@ package final class LogStore: Sendable {
         return found
     }
 
-    /// Returns the number in the name of a segment, an archive or a snapshot; nil for any other file.
+    /// Returns the number in the name of a segment, an archive or a snapshot's file; nil for any other file.
     static func number(of file: String) -> Int? {
-        guard let prefix = [segmentPrefix, archivePrefix, snapshotPrefix].first(where: file.hasPrefix),
+        guard let prefix = [segmentPrefix, archivePrefix, snapshotPrefix, databasePrefix].first(where: file.hasPrefix),
             let number = UInt32(file.dropFirst(prefix.count))
         else { return nil }
         return Int(number)
@@ -152,6 +155,15 @@ package final class LogStore: Sendable {
         }
     }
 
+    /// Returns a reader that keeps only the database files of a snapshot from being deleted. Another reader must still keep those files.
+    package func reader(ofDatabaseIn snapshot: Snapshot) -> HistoryReader {
+        state.withLock {
+            HistoryReader(
+                history: GroupHistory(number: 0), disk: disk,
+                pin: Pin(snapshot.databaseFiles.map(\.file), self, &$0.pins))
+        }
+    }
+
     /// Lowers the memory of shared reads.
     package func limitSharedReads(toBytes bytes: Int) { cache.bytesMax.min(bytes, ordering: .relaxed) }
 
@@ -162,8 +174,8 @@ package final class LogStore: Sendable {
     package func bytesOnDisk(of group: String) -> Int {
         state.withLock { state in
             guard let history = state.manifest.groups[group] else { return 0 }
-            let layers = Set(history.snapshots.flatMap(\.layers)).reduce(0) { $0 + $1.bytes }
-            return history.extents.reduce(layers) { sum, extent in
+            let snapshotBytes = history.snapshots.fileSizes.values.reduce(0, +)
+            return history.extents.reduce(snapshotBytes) { sum, extent in
                 let live = max(state.liveBytes[extent.segment] ?? 0, 1)
                 return sum + max(size(of: extent.segment), live) * extent.ownBytes / live
             }
@@ -238,7 +250,7 @@ package final class LogStore: Sendable {
     /// Keeps files from being reused or deleted until it is released.
     final class Pin: Sendable {
         let files: [String]
-        private let store: LogStore
+        let store: LogStore
 
         fileprivate init(_ files: [String], _ store: LogStore, _ pins: inout [String: Int]) {
             self.files = files

@@ -24,6 +24,7 @@ struct ManifestFiles {
     private struct Written {
         /// The size of the first part, which is the whole manifest.
         let wholeSize: Int
+        var format: UInt64 = 0
         var partsSize = 0
         var partsChecksum: UInt64 = 0
         var headerChecksum: UInt64 = 0
@@ -133,6 +134,7 @@ struct ManifestFiles {
         part.append(bytes)
         var next = former ?? Written(wholeSize: part.count)
         let offset = Header.end + next.partsSize
+        next.format = max(next.format, manifest.leastFormat)
         next.partsSize += part.count
         next.partsChecksum = part.checksum(of: 0..<part.count, after: next.partsChecksum)
         revision += 1
@@ -140,7 +142,7 @@ struct ManifestFiles {
         let header = BlockBuffer()
         header.append(zeros: Header.end)
         header[word: Header.size] = UInt64(Header.end)
-        header[word: Header.format] = Manifest.format
+        header[word: Header.format] = next.format
         header[word: Header.revision] = revision
         header[word: Header.partsSize] = UInt64(next.partsSize)
         header[word: Header.partsChecksum] = next.partsChecksum

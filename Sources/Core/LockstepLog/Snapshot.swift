@@ -5,6 +5,19 @@ package struct Snapshot: Sendable, Hashable, Codable {
     package internal(set) var layers: [Layer]
     /// The signed note, if the history is signed.
     var note: String?
+    /// Nil unless the state has stored maps with rows on disk.
+    private var database: [DatabaseFile]?
+
+    init(position: LogPosition, layers: [Layer]) {
+        self.position = position
+        self.layers = layers
+    }
+
+    /// The files with the rows of the state's stored maps.
+    package internal(set) var databaseFiles: [DatabaseFile] {
+        get { database ?? [] }
+        set { database = newValue.isEmpty ? nil : newValue }
+    }
 
     /// A file of frames, whose checksums form a chain.
     package struct Layer: Sendable, Hashable, Codable {
@@ -23,7 +36,10 @@ package struct Snapshot: Sendable, Hashable, Codable {
     }
 
     /// The size of all layers.
-    package var bytes: Int { layers.reduce(0) { $0 + $1.bytes } }
+    package var layerBytes: Int { layers.reduce(0) { $0 + $1.bytes } }
+
+    /// The size of all layers and database files.
+    package var bytes: Int { layerBytes + databaseFiles.bytes }
 
     /// The layer that was written for this snapshot.
     package internal(set) var top: Layer {
@@ -37,7 +53,18 @@ extension Snapshot {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         position = try fields.decode(LogPosition.self, forKey: .position)
         note = try fields.decodeIfPresent(String.self, forKey: .note)
+        database = try fields.decodeIfPresent([DatabaseFile].self, forKey: .database)
         // Up to format 2, a snapshot had the fields of its only layer.
         layers = try fields.decodeIfPresent([Layer].self, forKey: .layers) ?? [Layer(from: decoder)]
+    }
+}
+
+extension Sequence<Snapshot> {
+    /// The size of each file of the snapshots, by name. Snapshots share files.
+    var fileSizes: [String: Int] {
+        reduce(into: [:]) { sizes, snapshot in
+            for layer in snapshot.layers { sizes[layer.file] = layer.bytes }
+            for file in snapshot.databaseFiles { sizes[file.file] = file.bytes }
+        }
     }
 }

@@ -13,6 +13,7 @@ package final class SnapshotWriter: @unchecked Sendable {
     private var file: (any DiskFile)?
     private let pin: LogStore.Pin
     private let buffer = BlockBuffer()
+    private var databaseWriters: [DatabaseFile.Writer] = []
 
     init(_ pin: LogStore.Pin, at position: LogPosition, over layers: [Snapshot.Layer], on disk: any Disk)
         throws(LogError)
@@ -36,6 +37,14 @@ package final class SnapshotWriter: @unchecked Sendable {
         if isFlushDue { try file?.sync() }
         layer.bytes += buffer.count
         snapshot.top = layer
+    }
+
+    /// Gives the snapshot its database files, which must have been finished before this layer.
+    ///
+    /// - Parameter writers: The writers of those files that no history names yet.
+    package func attach(_ files: [DatabaseFile], keeping writers: [DatabaseFile.Writer]) {
+        snapshot.databaseFiles = files
+        databaseWriters = writers
     }
 
     /// Makes the file durable.

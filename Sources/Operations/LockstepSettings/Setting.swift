@@ -100,6 +100,10 @@ package struct Setting: Sendable {
             "memoryLimitBytes", \.memoryLimitBytes, Formats.size.optional,
             "The resident memory at which the node refuses new updates. If not set, 80 % of the cgroup's limit."),
         Setting(
+            "storageMemoryBytes", \.storageMemoryBytes, Formats.size.optional,
+            "The memory for the cache and the recent changes of stored maps. If not set, a quarter of the memory limit, or 256MiB."
+        ),
+        Setting(
             "reads", \.reads, .choice(["leased": .leased, "ordered": .ordered]), default: "leased",
             "Whether reads by key rely on the node's lease, or take a round. Use `ordered` if a host's clock may stand still."
         ),

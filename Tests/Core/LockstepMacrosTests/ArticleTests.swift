@@ -19,7 +19,7 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "SharedValues.md",
             ].map { try Article($0, of: "Libraries/LockstepCoordination") }
             + [Article("LockstepCollections.md", of: "Core/LockstepCollections")]
-            + ["LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepTesting"]
+            + ["LockstepByzantine", "LockstepCollectives", "LockstepShards", "LockstepStorage", "LockstepTesting"]
             .map { try Article("\($0).md", of: "Libraries/\($0)") }
             + ["LockstepFiles", "LockstepPipelines", "LockstepStore", "LockstepStreams"]
             .map { try Article("\($0).md", of: "Services/\($0)") }

@@ -52,7 +52,7 @@ struct Compiler {
             + folders(in: checkouts).flatMap { folders(in: $0.appendingPathComponent("Sources")) }
         let candidates =
             targets.map { $0.appendingPathComponent("include/module.modulemap") }
-            + folders(in: products).map { $0.appendingPathComponent("module.modulemap") }
+            + (targets + folders(in: products)).map { $0.appendingPathComponent("module.modulemap") }
         return candidates.filter { FileManager.default.fileExists(atPath: $0.path) }
     }
 

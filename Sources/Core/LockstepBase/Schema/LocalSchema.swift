@@ -7,6 +7,7 @@ package struct LocalSchema: Sendable, Hashable {
     /// The types that could be described only in part, each with the place at which its description ends.
     package var partialTypes: [String] = []
     package var effectDefaults = EffectDefaults()
+    package var hasStoredMaps = false
 
     package init(
         references: [Any.Type] = [], partialTypes: [String] = [],

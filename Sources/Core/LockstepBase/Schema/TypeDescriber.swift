@@ -81,7 +81,7 @@ package final class TypeDescriber {
             let wrapped = describe(optional.wrapped)
             return ("\(wrapped)?", .optional(wrapped), [WireTag.absent.rawValue])
         }
-        guard let shape = (type as? any StateCollection.Type)?.shape ?? (type as? any StandardCollection.Type)?.shape
+        guard let shape = (type as? any StateCollection.Type)?.shape ?? (type as? any ShapedCollection.Type)?.shape
         else {
             return nil
         }
@@ -214,18 +214,19 @@ extension Optional: OptionalType {
     fileprivate static var wrapped: Any.Type { Wrapped.self }
 }
 
-private protocol StandardCollection {
+/// A type that has the encoding of a standard collection, and is no ``StateCollection``.
+package protocol ShapedCollection {
     static var shape: StateCollectionShape { get }
 }
 
-extension Array: StandardCollection {
-    fileprivate static var shape: StateCollectionShape { .array(Element.self) }
+extension Array: ShapedCollection {
+    package static var shape: StateCollectionShape { .array(Element.self) }
 }
 
-extension Set: StandardCollection {
-    fileprivate static var shape: StateCollectionShape { .set(Element.self) }
+extension Set: ShapedCollection {
+    package static var shape: StateCollectionShape { .set(Element.self) }
 }
 
-extension Dictionary: StandardCollection {
-    fileprivate static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
+extension Dictionary: ShapedCollection {
+    package static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
 }

@@ -29,3 +29,11 @@ package enum ResidentMemory {
         }
     }
 }
+
+extension ResidentMemory {
+    /// Returns the memory at which a node refuses updates: a configured limit, or 80 % of the control group's limit; nil for no limit.
+    package static func nodeLimitBytes(configured: Int?) -> Int? {
+        let limit = configured ?? limitBytes().map { $0 / 5 * 4 }
+        return limit == .max ? nil : limit
+    }
+}

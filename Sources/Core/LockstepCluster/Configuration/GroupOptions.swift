@@ -19,7 +19,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// member runs the effects, as the sender of the lowest rank.
     public var effectAttemptsMax: Int?
 
-    /// The thread that runs this node's replica. A raw group's receiver always runs ``Execution/inline``.
+    /// The thread that runs this node's replica. A raw group's receiver always runs ``Execution/inline``, and a durable actor
+    /// with a `StoredMap` always has a dedicated thread.
     public var execution = Execution.inline
     /// The poller that moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers that
     /// the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.

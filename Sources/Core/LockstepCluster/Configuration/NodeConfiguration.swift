@@ -109,6 +109,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     ///
     /// The updates of other members still run, so give all members the same limit. See ``GroupOptions/allowedAtMemoryLimit``.
     public var memoryLimitBytes: Int?
+    /// The memory for the cache and the recent changes of all stored maps in this process, at least 8 MiB. Nil means a quarter of
+    /// ``memoryLimitBytes``, or 256 MiB if there is no limit. See `LockstepStorage`.
+    public var storageMemoryBytes: Int?
     /// The way in which this node answers queries by key, the store's reads, and all other queries with the consistency `leased`.
     public var reads = Reads.leased
     /// Nil unless the node belongs to a test cluster.
@@ -186,6 +189,11 @@ public struct NodeConfiguration: Sendable, Hashable {
                 "`mirror` names the witness \(address); it needs a host, and a port from 1 to 65535.")
         }
         try Self.require(leaveTimeout > .zero, "`leaveTimeout` is \(leaveTimeout); it must be positive.")
+        if let bytes = storageMemoryBytes {
+            try Self.require(
+                bytes >= Self.storageMemoryBytesMin,
+                "`storageMemoryBytes` is \(bytes); it must be at least 8 MiB, or nil.")
+        }
         if let bytes = memoryLimitBytes {
             try Self.require(bytes > 0, "`memoryLimitBytes` is \(bytes); it must be positive, or nil.")
         }
@@ -312,5 +320,19 @@ extension NodeConfiguration {
         /// Each read takes a round with all replicas, and assumes nothing of clocks. Choose this for virtual machines that may be
         /// suspended together with their clocks.
         case ordered
+    }
+}
+
+extension NodeConfiguration {
+    /// The memory below which a database would write tiny files.
+    private static let storageMemoryBytesMin = 8 << 20
+    package static let usualStorageMemoryBytes = 256 << 20
+
+    /// The ``storageMemoryBytes``, or their default.
+    package var effectiveStorageMemoryBytes: Int {
+        if let storageMemoryBytes { return storageMemoryBytes }
+        return ResidentMemory.nodeLimitBytes(configured: memoryLimitBytes).map {
+            max($0 / 4, Self.storageMemoryBytesMin)
+        } ?? Self.usualStorageMemoryBytes
     }
 }

@@ -37,6 +37,8 @@ struct LogBackupCommand: ParsableCommand {
                 "The members keep \"\(owner.node)\" out, so its directory lacks the latest updates. Back up another node."
             )
         }
+        // A running node deletes files, which the copy can still read if it has opened them first.
+        OpenFiles.raiseLimit()
         try LogCommand.copy(to: to) { copy in
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)

@@ -41,8 +41,10 @@ struct LogDescribeCommand: ParsableCommand {
         }
         lines += history.snapshots.map { snapshot in
             let below = snapshot.layers.dropLast().last.map { ", a delta over \($0.file)" } ?? ""
+            let files = snapshot.databaseFiles
+            let database = files.isEmpty ? "" : ", and \(files.bytes) bytes in \(files.count) database files"
             return
-                "snapshot  version \(snapshot.position.version), \(snapshot.top.bytes) bytes, \(snapshot.top.file)\(below)"
+                "snapshot  version \(snapshot.position.version), \(snapshot.top.bytes) bytes, \(snapshot.top.file)\(below)\(database)"
         }
         if let head = history.signedHead {
             lines.append("signed    up to version \(head.position.version); `verify --keys` checks it")

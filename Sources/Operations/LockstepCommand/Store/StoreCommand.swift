@@ -182,11 +182,7 @@ struct StoreCommand: AsyncParsableCommand {
             throw ProgramFailure(
                 "\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
         }
-        var limit = rlimit()
-        if getrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0 {
-            limit.rlim_cur = limit.rlim_max
-            setrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit)
-        }
+        OpenFiles.raiseLimit()
         let configuration = try nodeConfiguration()
         let node = try await Node.join(configuration, logger: .ofCommand(configuration.name))
         guard configuration.role != .witness else { return try await node.run() }
@@ -242,10 +238,8 @@ struct StoreCommand: AsyncParsableCommand {
     }
 
     private func hostFiles(on node: Node) async throws -> Files {
-        var disk = statvfs()
-        let diskBytes = statvfs(directory, &disk) == 0 ? Int(clamping: disk.f_blocks * disk.f_frsize) : 0
-        let history =
-            try remembered(filesHistory, as: "files-history") ?? min(2 << 30, diskBytes > 0 ? diskBytes / 16 + 1 : .max)
+        let share = LocalDisk(directory).space.map { $0.totalBytes / 16 + 1 } ?? .max
+        let history = try remembered(filesHistory, as: "files-history") ?? min(2 << 30, share)
         var options = GroupOptions(durability: .everyMember)
         // Each snapshot writes all files again, which takes the disk from the writers.
         options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))

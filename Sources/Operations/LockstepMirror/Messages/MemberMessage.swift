@@ -22,9 +22,9 @@ enum MemberMessage: Codable, Sendable {
     case record(StreamID, start: LogPosition, end: LogPosition, [UInt8])
     /// Begins a snapshot, or goes on with one. Its frames follow. One snapshot at a time is on its way.
     case snapshot(StreamID, Snapshot, isResumed: Bool)
-    /// The next bytes of the current layer of the snapshot.
+    /// The next bytes of the current file of the snapshot.
     case frame([UInt8])
-    /// Ends a layer. The snapshot is complete after its last layer.
+    /// Ends a layer or a database file. The snapshot is complete after its last layer.
     case layerEnd
     /// The member's log lacks entries that the mirror has.
     case diverged(StreamID)

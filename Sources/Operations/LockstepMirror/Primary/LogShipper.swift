@@ -4,7 +4,7 @@ import LockstepLog
 
 /// Turns the committed entries and the snapshots of a member's groups into messages for one connection with the mirror.
 ///
-/// It keeps no file from being freed. So a slow mirror loses its place in a log, and begins again from a later snapshot.
+/// It keeps no entry from being freed. So a slow mirror loses its place in a log, and begins again from a later snapshot.
 final class LogShipper {
     /// The bytes of entries after which a batch ends, so that a report never waits long behind entries.
     private static let batchBytes = 256 << 10
@@ -57,6 +57,18 @@ final class LogShipper {
         var bytesLeft: Int
         /// The open files, which stay readable when the node deletes them.
         var layers: Deque<SnapshotReader>
+        /// The database files are too many to be opened at once, so a reader keeps them.
+        var databaseFiles: ArraySlice<DatabaseFile>
+        let database: HistoryReader
+        var openDatabaseFile: DatabaseFile.Reader?
+
+        /// Returns the next frame; nil at the end of a file.
+        mutating func next() throws -> [UInt8]? {
+            if openDatabaseFile == nil { openDatabaseFile = try databaseFiles.popFirst().map(database.open) }
+            if let frame = try openDatabaseFile == nil ? layers[0].next() : openDatabaseFile?.next() { return frame }
+            if openDatabaseFile.take() == nil { layers.removeFirst() }
+            return nil
+        }
     }
 
     private enum Interruption: Error {
@@ -122,16 +134,16 @@ final class LogShipper {
     func follow(_ group: String, after outline: LogOutline?, as stream: StreamID) {
         guard let log = held[group], !log.hasEnded else { return notices.append(.dropped(stream)) }
         let history = log.reader.history
-        guard let first = log.firstTrustedSnapshot(of: history),
+        guard let first = log.firstTrustedIndex(of: history),
             let last = history.snapshots.last(where: { $0.position.index <= log.committed }),
-            first.position <= last.position
+            first <= last.position.index
         else { return notices.append(.dropped(stream)) }
         if let outline, history.outline.lacksAny(ofFirst: outline.end.index, of: outline) {
             return notices.append(.diverged(stream))
         }
 
         let start: LogPosition
-        if let outline, outline.end.index >= first.position.index {
+        if let outline, outline.end.index >= first {
             start = outline.end
         } else {
             start = last.position
@@ -214,7 +226,8 @@ final class LogShipper {
         cursor.readsDisk = records.isEmpty && cursor.index < end
         guard cursor.readsDisk else { return records }
         let reader = cursor.log.reader
-        guard let oldest = reader.history.snapshots.first, oldest.position.index <= cursor.index else {
+        let oldest = reader.history.earlyEntriesStart ?? reader.history.snapshots.first?.position.index
+        guard let oldest, oldest <= cursor.index else {
             throw Interruption.entriesFreed
         }
         do {
@@ -250,8 +263,7 @@ final class LogShipper {
 
     /// Reads the next frame of a snapshot, or the end of a layer. Returns the bytes that are charged to the batch.
     private func readFrame(of outgoing: inout OutgoingSnapshot, into messages: inout [MemberMessage]) throws -> Int {
-        guard let frame = try outgoing.layers[0].next() else {
-            outgoing.layers.removeFirst()
+        guard let frame = try outgoing.next() else {
             messages.append(.layerEnd)
             return Self.layerEndBytes
         }
@@ -294,13 +306,17 @@ final class LogShipper {
             isResumed = true
         }
         // The count comes from the network, so it is bounded. At least the last layer is sent.
-        let knownLayers = min(max(0, progress.layers), progress.snapshot.layers.count - 1)
+        let databaseFiles = progress.snapshot.databaseFiles
+        let knownFiles = max(0, progress.files)
+        let knownLayers = min(max(0, knownFiles - databaseFiles.count), progress.snapshot.layers.count - 1)
         let layers = progress.snapshot.layers.dropFirst(knownLayers)
         snapshot = OutgoingSnapshot(
             stream: stream,
             knownFrames: progress.frames,
-            bytesLeft: layers.reduce(0) { $0 + $1.bytes },
-            layers: Deque(try layers.map(reader.open)))
+            bytesLeft: layers.reduce(databaseFiles.dropFirst(knownFiles).bytes) { $0 + $1.bytes },
+            layers: Deque(try layers.map(reader.open)),
+            databaseFiles: databaseFiles.dropFirst(knownFiles),
+            database: withExtendedLifetime(reader) { reader.store.reader(ofDatabaseIn: progress.snapshot) })
         cursor.wantedSnapshot = nil
         return .snapshot(stream, progress.snapshot, isResumed: isResumed)
     }

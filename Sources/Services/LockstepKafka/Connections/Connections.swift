@@ -6,17 +6,13 @@ final class Connections: Sendable {
     /// The error for a connection beyond the limit.
     struct TooMany: Error {}
 
-    /// The memory for a batch above ``responseBytesMax``, until this object is released.
+    /// The memory for a batch above ``responseBytesMax``, until this object is released or its time is up.
     final class Permit: Sendable {
-        private let bytes: Int
         private let connections: Connections
 
-        fileprivate init(bytes: Int, of connections: Connections) {
-            self.bytes = bytes
-            self.connections = connections
-        }
+        fileprivate init(of connections: Connections) { self.connections = connections }
 
-        deinit { connections.state.withLock { $0.permittedBytes -= bytes } }
+        deinit { connections.state.withLock { [id = ObjectIdentifier(self)] in $0.permits[id] = nil } }
     }
 
     private struct Entry {
@@ -30,7 +26,7 @@ final class Connections: Sendable {
         var entries: [ObjectIdentifier: Entry] = [:]
         /// The bytes of all entries together.
         var bytes = 0
-        var permittedBytes = 0
+        var permits: [ObjectIdentifier: (bytes: Int, end: ContinuousClock.Instant)] = [:]
     }
 
     /// The bounds of ``responseBytesMax``. A smaller response wastes round trips, and a larger response delays other connections.
@@ -40,6 +36,8 @@ final class Connections: Sendable {
     /// The longest wait for a permit, which is well below the time limit of a client's request, and the pause between two attempts.
     private static let permitWaitMax = Duration.seconds(5)
     private static let permitPause = Duration.milliseconds(5)
+    /// The time after which a batch only waits for a client that does not read. It then counts among the bytes of its connection.
+    private static let permitTime = Duration.seconds(2)
 
     private let countMax: Int
     private let bytesMax: Int
@@ -60,13 +58,15 @@ final class Connections: Sendable {
     /// Waits until few large batches are on their way to their clients. Returns nil after a long wait.
     func waitForPermit(bytes: Int) async throws -> Permit? {
         let deadline = ContinuousClock.now + Self.permitWaitMax
-        while .now < deadline {
+        let permit = Permit(of: self)
+        while case let present = ContinuousClock.now, present < deadline {
             let isGranted = state.withLock { state in
-                guard state.permittedBytes <= bytesMax / Self.copiesPerResponse else { return false }
-                state.permittedBytes += bytes
+                let permitted = state.permits.values.filter { $0.end > present }.map(\.bytes).reduce(0, +)
+                guard permitted <= bytesMax / Self.copiesPerResponse else { return false }
+                state.permits[ObjectIdentifier(permit)] = (bytes, present + Self.permitTime)
                 return true
             }
-            if isGranted { return Permit(bytes: bytes, of: self) }
+            if isGranted { return permit }
             try await Task.sleep(for: Self.permitPause)
         }
         return nil

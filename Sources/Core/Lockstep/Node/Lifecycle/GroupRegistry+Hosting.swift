@@ -13,8 +13,10 @@ extension GroupRegistry {
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> CallChannel {
+        let schema = Replica.schema
+        let options = schema.local.hasStoredMaps ? try options.forStoredMaps(of: group) : options
         let channel = try reserve(
-            group, schema: Replica.schema, of: Replica.self, options: options, placement: placement,
+            group, schema: schema, of: Replica.self, options: options, placement: placement,
             isClientAware: Replica.self is any ClientAware.Type)
         logPartialTypes(of: channel)
         let thread =
@@ -153,6 +155,7 @@ extension GroupRegistry {
         try await checkPoison(in: log)
         node[group] = log
         log.startSigning()
+        if channel.schema.local.hasStoredMaps { log.startScrubbing() }
         return log
     }
 
@@ -234,5 +237,20 @@ extension GroupRegistry {
             it.
             """
         )
+    }
+}
+
+extension GroupOptions {
+    /// Returns the options for an actor with stored maps, whose reads of the disk must not delay the poller.
+    fileprivate func forStoredMaps(of group: GroupID) throws(LockstepError) -> GroupOptions {
+        guard signing == nil else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`signing` is set, and would not cover the stored maps of \"\(group)\". Leave it out, or use `ReplicatedSortedMap`."
+            )
+        }
+        var options = self
+        if durability != .inMemory { options.execution = .dedicatedThread }
+        return options
     }
 }

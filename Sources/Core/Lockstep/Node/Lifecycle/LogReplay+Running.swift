@@ -26,8 +26,11 @@ extension LogReplay {
     }
 
     private func start(_ actor: ReplayedActor, answering reply: PendingReply) throws {
+        var actor = actor
+        actor.reportFailure = { reply.fail($0) }
         let thread = try DedicatedThread.startForReplay()
-        thread.command { _ in
+        thread.command { [actor] _ in
+            guard !reply.isAnswered else { return }
             do {
                 reply.succeed(
                     try ReplayRun(self, actor, on: thread).run { if reply.isAnswered { throw CancellationError() } })

@@ -17,9 +17,7 @@ final class MemoryWatch: Sendable {
 
     /// Returns nil if neither ``NodeConfiguration/memoryLimitBytes`` nor a control group sets a limit.
     init?(limitBytes: Int?, _ registry: GroupRegistry) {
-        guard let limit = limitBytes ?? ResidentMemory.limitBytes().map({ $0 / 5 * 4 }), limit < .max else {
-            return nil
-        }
+        guard let limit = ResidentMemory.nodeLimitBytes(configured: limitBytes) else { return nil }
         self.limitBytes = limit
         self.registry = registry
     }

@@ -155,10 +155,8 @@ package struct HeldLog: Sendable {
 
     package var reader: HistoryReader { session.log.sharingReader }
 
-    /// Returns the oldest snapshot that has no known damage after it.
-    package func firstTrustedSnapshot(of history: GroupHistory) -> Snapshot? {
-        session.log.firstTrustedSnapshot(of: history)
-    }
+    /// Returns the index from which the entries have no known damage.
+    package func firstTrustedIndex(of history: GroupHistory) -> UInt64? { session.log.firstTrustedIndex(of: history) }
 
     /// Lets the replica replace its damaged history by a new snapshot.
     package func noteDamage(_ error: LogError) { session.log.noteDamage(error) }

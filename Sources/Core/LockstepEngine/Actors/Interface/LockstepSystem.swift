@@ -34,7 +34,9 @@ public final class LockstepSystem: DistributedActorSystem {
     private let registry: GroupRegistry!
     /// The poller that runs the replica, unless the replica has a dedicated thread.
     private let poller: Poller!
-    private let dedicatedThread: DedicatedThread?
+    let dedicatedThread: DedicatedThread?
+    /// The database of a durable actor with stored maps. It is set before the instance is shared.
+    nonisolated(unsafe) var database: (any StateDatabase)?
     /// The feed to which the replica publishes; nil for a system without one.
     private let changes: ChangeFeed?
     /// The group whose replica is being made with this system, until it is made.

@@ -13,6 +13,7 @@ public struct SchemaBuilder {
     private var calledActors: [Any.Type] = []
     private var variables = ActorVariables()
     private var migrationLevels: [Int] = []
+    private var hasStoredMaps = false
 
     /// Creates an empty schema for an actor type at a level.
     public init(_ type: Any.Type, level: Int = 1) {
@@ -80,6 +81,12 @@ public struct SchemaBuilder {
         properties[name] = describer.describe(Value.self)
     }
 
+    /// Adds a stored map.
+    package mutating func add(storedMap name: String, _ type: any StoredCollection.Type) {
+        properties[name] = describer.describe(type)
+        hasStoredMaps = true
+    }
+
     /// Adds an actor that updates call by type and name.
     public mutating func add(called actor: Any.Type) { calledActors.append(actor) }
 
@@ -120,6 +127,7 @@ public struct SchemaBuilder {
         schema.local = LocalSchema(
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
         schema.local.calledActors = calledActors
+        schema.local.hasStoredMaps = hasStoredMaps
         schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
         schema.variables = variables.names.isEmpty ? nil : variables
         schema.migrationLevels = migrationLevels.isEmpty ? nil : migrationLevels

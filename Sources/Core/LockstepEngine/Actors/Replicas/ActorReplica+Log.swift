@@ -31,12 +31,15 @@ extension ActorReplica: RunnerHost {
         var offset = 0
         var next = 0
         let note = crashNote
+        let database = system.database
+        database?.beginUpdates()
         let skipped = skippedEntries.filter { $0.term == term }.map(\.index)
         while let entry = LogEntry(in: entries, at: offset) {
             if index > start, slice?.ends(after: index) == true { break }
             index += 1
             offset += entry.size
             note?.mark(index)
+            defer { database?.endEntry(of: Self.storedProperties(of: actor), beginsView: entry.kind != .update) }
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {
                 enter(entry, isSkipped: isSkipped)
@@ -96,7 +99,10 @@ extension ActorReplica: RunnerHost {
     }
 
     package func captureLogged() -> LoggedState {
-        LoggedState(.init(updates: updates, level: Actor.schema.level, view: loggedView), captureState())
+        let header = LoggedState.Header(updates: updates, level: Actor.schema.level, view: loggedView)
+        guard let database = system.database else { return LoggedState(header, captureState()) }
+        let checkpoint = database.beginCheckpoint(of: actor.inIsolation(Self.storedProperties(of:)))
+        return LoggedState(header, captureState(), checkpoint)
     }
 
     package func beginReplay(from state: LoggedState) throws -> @Sendable () throws -> @Sendable () -> Void {

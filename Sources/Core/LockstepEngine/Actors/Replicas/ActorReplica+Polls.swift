@@ -61,7 +61,10 @@ extension ActorReplica {
     package func saveEvidence(because reason: String) {
         logger.error("a replica has stopped serving", metadata: ["reason": "\(reason)"])
         guard let evidence else { return }
-        BlockingThread.run(named: "lockstep-state") { [state = captureState(), logger, version = updates] in
+        var state = captureState()
+        // The rows on disk may not fit into memory.
+        if system.database != nil { state = state.replacingStoredMaps { try $1.write("on disk") } }
+        BlockingThread.run(named: "lockstep-state") { [state, logger, version = updates] in
             do {
                 try evidence.save(state)
                 logger.notice(

@@ -234,6 +234,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         defer { ReferenceScope.current = outerScope }
         var reader = try snapshot.makeReader()
         reader.callCheck = snapshot.callCheck
+        reader.database = try snapshot.databaseSite.flatMap { try openDatabase(at: $0, for: other) }
         try other.inIsolationOfItsMaker { other in
             try other.readState(from: &reader)
             try other.actorSystem.readState(from: reader)
@@ -263,7 +264,12 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
 
     package func captureHash() -> @Sendable () -> StateHasher {
         nonisolated(unsafe) let replica = self
-        let hash = actor.inIsolation { Self.captureHash(of: $0) { replica.copies.value.watch(&$0) } }
+        let hash = actor.inIsolation { actor in
+            Self.captureHash(of: actor) { state in
+                state = state.replacingStoredMaps { try $1.write($0.map.scannedHash()) }
+                replica.copies.value.watch(&state)
+            }
+        }
         guard auditsResults else { return hash }
         return { [resultsHash] in
             var hasher = hash()

@@ -16,6 +16,7 @@ struct CanonicalHash {
     func hash(of field: CapturedState.Field) -> UInt64? {
         // A value that cannot be encoded or decoded proves nothing, and could not be refilled either.
         if let collection = field.collection { return try? hash(ofElementsOf: collection) }
+        if let map = field.stored { return try? hash(ofEntriesOf: map) }
         guard let type = field.type as? any Codable.Type else { return nil }
         return try? hash(of: field, as: type)
     }
@@ -43,6 +44,20 @@ struct CanonicalHash {
             result = Elements.shape.tag == .array ? StableHash.mix(result, next) : result &+ next
         }
         return result
+    }
+
+    private func hash(ofEntriesOf map: any StoredCollection) throws -> UInt64 {
+        var copiesLeft = Self.copiedElements
+        var sum: UInt64 = 0
+        try map.forEachEntry { decode in
+            let copies = min(copiesLeft, Self.copies.upperBound)
+            copiesLeft -= copies
+            guard isWanted(), let next = try hash(decode(), copiesMax: copies, decode: { _ in try decode() }) else {
+                throw CancellationError()
+            }
+            sum &+= next
+        }
+        return sum
     }
 
     private typealias Write = (inout WireWriter) throws -> Void

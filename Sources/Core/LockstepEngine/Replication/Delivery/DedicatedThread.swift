@@ -19,6 +19,7 @@ package final class DedicatedThread: SerialExecutor {
     private let thread = Atomic<UInt>(0)
     /// Touched only by the thread that runs work.
     private nonisolated(unsafe) var replica: (any MessageRunner)?
+    private nonisolated(unsafe) var runningCommand: (@Sendable () -> Void)?
 
     private struct State {
         var work: Deque<Work> = []
@@ -180,6 +181,18 @@ package final class DedicatedThread: SerialExecutor {
         }
     }
 
+    /// Goes on without the replica, from within a method that can neither continue nor throw. Returns when the thread has ended, and at
+    /// once on any other thread. The caller must never return to that method.
+    func abandonReplica() {
+        guard isOnThread else { return }
+        replica = nil
+        // Without a replica, the command fails its callers.
+        let command = runningCommand
+        runningCommand = nil
+        command?()
+        run()
+    }
+
     /// Runs work added after the dedicated thread has ended, on the thread that adds it, so that none waits for ever.
     private func drain() {
         thread.store(currentThread(), ordering: .relaxed)
@@ -221,7 +234,9 @@ package final class DedicatedThread: SerialExecutor {
         case .message(let message):
             message.kept.withMessage { replica?.run($0, message.waiting) }
         case .command(let body):
+            runningCommand = body
             body()
+            runningCommand = nil
         case .job(let job):
             job.runSynchronously(on: asUnownedSerialExecutor())
         }

@@ -202,8 +202,9 @@ private struct Loader: Sendable {
         let progress = LoadProgress(of: reader.history.bytes(from: snapshot)) { [session] in session.hasEnded }
         session.loadProgress.withLock { $0 = progress }
         defer { session.loadProgress.withLock { $0 = nil } }
-        let state = try LoggedState(snapshot, in: reader, progress: progress)
-        let decode = try onRunner { try $0.beginReplay(from: state) }
+        var state = try LoggedState(snapshot, in: reader, progress: progress)
+        state.databaseSite?.serve(session)
+        let decode = try onRunner { [state] in try $0.beginReplay(from: state) }
         do {
             let adopt = try decode()
             try onRunner { runner in
@@ -220,6 +221,7 @@ private struct Loader: Sendable {
         try replay(reader, from: snapshot.position.index, progress)
         try onRunner { try $0.checkReplay() }
         log.crashNote?.remove()
+        if reader.history.needsScrub == true { try session.wait { $0.needsScrub = nil } }
         log.planSnapshot(countingLog: true)
         let verdict = reader.history.stored.snapshotVerdict
         try onPoller { replica, done in

@@ -79,6 +79,15 @@ package final class DurableReplica: Replica {
 
         var record: LogRecord? { if case .record(let record, _) = self { record } else { nil } }
 
+        func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
+            switch self {
+            case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
+            case .message(_, let waiting): waiting?.fail(unknown, queries: error)
+            case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
+            case .call, .runsEffects: break
+            }
+        }
+
         func run(on runner: any MessageRunner) {
             switch self {
             case .record(let record, let callers): runner.run(record, callers, within: nil)
@@ -219,7 +228,11 @@ package final class DurableReplica: Replica {
             if case .record(let record, _) = step { applied = record.end }
             queue.clock?.note(applied.time)
             runner.command { runner in
-                if let runner, !session.hasEnded { step.run(on: runner) }
+                if let runner, !session.hasEnded {
+                    step.run(on: runner)
+                } else {
+                    step.failCallers(.undelivered, queries: .unanswered)
+                }
                 if session.heldBytes.subtract(step.bytes, ordering: .relaxed).oldValue >= Self.heldBytesMax {
                     session.wake()
                 }
@@ -438,14 +451,7 @@ package final class DurableReplica: Replica {
 
     /// Fails the callers of all held steps, which may still run.
     func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
-        for step in steps {
-            switch step {
-            case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
-            case .message(_, let waiting): waiting?.fail(unknown, queries: error)
-            case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
-            case .call, .runsEffects: break
-            }
-        }
+        for step in steps { step.failCallers(unknown, queries: error) }
     }
 
     /// Discards the replica. The next one is loaded from the log.

@@ -45,7 +45,12 @@ package final class ThreadedReplica: RunnerHost {
 
     package func showResults() { thread.command { $0?.showResults() } }
 
-    package func answer(_ queries: [OutgoingQuery]) { thread.command { $0?.answer(queries) } }
+    package func answer(_ queries: [OutgoingQuery]) {
+        thread.command { replica in
+            guard let replica else { return InFlight.queries(queries).fail(.unanswered, queries: .unanswered) }
+            replica.answer(queries)
+        }
+    }
 
     package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? {
         hasDeliveredAll ? thread.lendState() : nil

@@ -20,6 +20,8 @@ package final class PastReplicas: Sendable {
         var wasUsed = false
         /// The number of replicas that the worker had after its last query.
         var replicas = 0
+        /// The error of a stored map. Each such error costs a thread, so no further query runs.
+        var failure: LockstepError?
     }
 
     private final class Worker: Sendable {
@@ -83,9 +85,11 @@ package final class PastReplicas: Sendable {
 
     private func answer(_ query: OutgoingQuery, at point: PastPoint, on worker: Worker) throws {
         guard !query.reply.isAnswered else { return }
+        if let failure = state.withLock({ $0.failure }) { throw failure }
         let reader = log.reader
         let memory = PastMemory(for: actor.group, limitBytes: memoryLimitBytes)
-        if !worker.replicas.isEmpty { try memory.checkKept(bytes: reader.history.restartBytes) }
+        let databaseBytes = reader.history.snapshots.last?.databaseFiles.bytes ?? 0
+        if !worker.replicas.isEmpty { try memory.checkKept(bytes: reader.history.restartBytes - databaseBytes) }
         var (replica, reached) = try takeReplica(before: point, in: reader, from: worker, within: memory)
         // A query that is asked again after its deadline goes on from here.
         defer { worker.replicas.append((replica, reached)) }
@@ -116,6 +120,8 @@ package final class PastReplicas: Sendable {
         worker.replicas = worker.replicas.suffix(Self.replicasMax - 1)
         try memory.check(needing: snapshot.layers[0].bytes)
         let progress = LoadProgress(of: snapshot.bytes) { memory.isExceeded }
+        var actor = actor
+        actor.reportFailure = { [weak self] error in self?.state.withLock { $0.failure = error } }
         do {
             return (try ReplayedReplica(actor, from: snapshot, in: reader, on: worker.thread, progress: progress), nil)
         } catch {

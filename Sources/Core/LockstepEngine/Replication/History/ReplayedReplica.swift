@@ -6,6 +6,8 @@ package struct ReplayedActor: Sendable {
     package let schema: ActorSchema
     /// Makes a replica on the thread that it is given.
     let makeRunner: @Sendable (DedicatedThread) throws -> any MessageRunner
+    /// Reports that a stored map cannot be read. The method that has read the map never returns.
+    package var reportFailure: @Sendable (LockstepError) -> Void = { _ in }
 
     package init(
         group: GroupID, schema: ActorSchema,
@@ -35,7 +37,9 @@ final class ReplayedReplica {
         methods = Set(actor.schema.methods.flatMap(\.numbers))
         position = snapshot.position
         runner = try actor.makeRunner(thread)
-        let decode = try runner.beginReplay(from: LoggedState(snapshot, in: reader, progress: progress))
+        var state = try LoggedState(snapshot, in: reader, progress: progress)
+        state.databaseSite?.reportFailure = actor.reportFailure
+        let decode = try runner.beginReplay(from: state)
         let adopt = try decode()
         adopt()
         runner.skippedEntries = reader.history.stored.skipped

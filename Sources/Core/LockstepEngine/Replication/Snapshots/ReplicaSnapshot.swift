@@ -27,6 +27,8 @@ package struct ReplicaSnapshot: Sendable {
     let state: State
     /// The check of the pending work in the state; nil if this build has written the state.
     var callCheck: CallCheck?
+    /// Nil unless the state is read from a data directory.
+    var databaseSite: DatabaseSite?
 
     enum State: Sendable {
         /// The state as it was captured, to be encoded elsewhere.

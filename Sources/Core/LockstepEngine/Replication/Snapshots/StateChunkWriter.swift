@@ -192,7 +192,8 @@ extension StateChunkWriter {
     }
 
     fileprivate mutating func write(_ field: CapturedState.Field, _ changes: CollectionChanges?) throws {
-        let wholeMax = field.collection == nil ? min(outgoing.slots.size, StateChunk.Slots.messages.size) : -1
+        let isStandard = field.collection == nil && field.stored == nil
+        let wholeMax = isStandard ? min(outgoing.slots.size, StateChunk.Slots.messages.size) : -1
         guard let value = field.pieces(), value.weight > wholeMax else {
             return try write { writer in
                 writer.writeByte(StateItem.whole.rawValue)

@@ -63,6 +63,13 @@ struct StateFields {
         }
     }
 
+    /// Passes the entries of the next property to `body`. Returns false, and reads nothing, unless that is a map in pieces.
+    mutating func readEntries(_ body: (inout WireReader) throws -> Void) throws -> Bool {
+        guard let head = next?.head, head.tag == .map else { return false }
+        try take { _, chunks in try chunks.read(head.count, body) }
+        return true
+    }
+
     /// Keeps the property that comes next for later.
     mutating func keep() throws {
         let (name, bytes) = try take { field, chunks in (field.name, try chunks.readEncoded(field.head)) }

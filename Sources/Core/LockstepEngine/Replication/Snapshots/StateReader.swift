@@ -9,6 +9,8 @@ public struct StateReader: Sendable {
 
     /// The check of the pending work in the state; nil if this build has written the state.
     package var callCheck: CallCheck?
+    /// The database for the rows of stored maps; nil in a group in memory.
+    package var database: (any StateDatabase)?
     private var source: Source
     /// The level of the release that wrote the snapshot.
     private let level: Int
@@ -153,6 +155,24 @@ public struct StateReader: Sendable {
             case .stream(let stream): try stream.read(name, inPieces: readPieces)
             }
         return value ?? current
+    }
+
+    /// Reads a stored map, of which a snapshot has either the entries or a reference. Returns false if the snapshot lacks the property.
+    package func readStored(
+        _ name: String, entry: (inout WireReader) throws -> Void, reference: ([UInt8]) throws -> Void
+    ) throws -> Bool {
+        if case .stream(let stream) = source, try stream.readEntries(of: name, entry) { return true }
+        guard let bytes = try bytes(of: name) else { return false }
+        try SavedState.decoding(name) {
+            try bytes.withUnsafeBytes { bytes in
+                var reader = WireReader(bytes)
+                guard case .map(let count) = try reader.readHead() else {
+                    return try reference(WireReader.value(in: bytes))
+                }
+                for _ in 0..<count { try entry(&reader) }
+            }
+        }
+        return true
     }
 
     /// Returns the encoded value of a property; nil if the snapshot lacks it.

@@ -22,6 +22,11 @@ final class StateStream: Sendable {
         }
     }
 
+    /// Passes the entries of a map to `body` as they arrive. Returns false if the property does not arrive that way.
+    func readEntries(of name: String, _ body: (inout WireReader) throws -> Void) throws -> Bool {
+        try state.withLock { state in try state.find(name) && state.readEntries(body) }
+    }
+
     /// The name of the property that comes next, nil if none comes.
     var nextName: String? {
         get throws { try state.withLock { try $0.peek()?.name } }

@@ -5,12 +5,23 @@
 @_documentation(visibility: internal)
 public struct StateWriter: ~Copyable, Sendable {
     private var fields: [CapturedState.Field] = []
+    /// Nil unless the writer only looks for stored maps.
+    private var storedProperties: [StoredProperty]?
+
+    /// Returns the stored maps among the properties that `write` adds.
+    package static func storedProperties(_ write: (inout StateWriter) -> Void) -> [StoredProperty] {
+        var writer = StateWriter()
+        writer.storedProperties = []
+        write(&writer)
+        return writer.storedProperties ?? []
+    }
 
     /// Makes the writer of a state without properties.
     package init() {}
 
     /// Adds a property.
     public mutating func write<Value: Codable & Sendable>(_ value: Value, named name: String) {
+        guard storedProperties == nil else { return }
         fields.append(
             CapturedState.Field(name: name, type: Value.self, collection: nil, write: { try $0.write(value) }) {
                 // The type is tested first, because casting the value would unwrap an optional.
@@ -28,12 +39,28 @@ public struct StateWriter: ~Copyable, Sendable {
     mutating func write<Value: StateCollection>(
         _ value: Value, named name: String, by begin: @escaping @Sendable () -> Value.ElementWriter
     ) {
+        guard storedProperties == nil else { return }
         let pieces = CollectionPieces(
             head: PieceHead(tag: Value.shape.tag, count: value.count), elementSize: MemoryLayout<Value.Element>.stride,
             begin: begin)
         fields.append(
             CapturedState.Field(name: name, type: Value.self, collection: value, write: { try $0.write(value) }) {
                 pieces
+            })
+    }
+
+    /// Adds a property that is a stored map.
+    package mutating func write(stored map: some StoredCollection, named name: String) {
+        guard storedProperties == nil else {
+            storedProperties?.append(StoredProperty(name: name, map: map))
+            return
+        }
+        let map = map.captured()
+        fields.append(
+            CapturedState.Field(
+                name: name, type: type(of: map), collection: nil, stored: map, write: { try map.write(to: &$0) }
+            ) {
+                map.countInMemory.map { StoredPieces(map: map, head: PieceHead(tag: .map, count: $0)) }
             })
     }
 
@@ -53,6 +80,8 @@ package struct CapturedState: Sendable {
         let type: Any.Type
         /// The value, if it is a ``StateCollection``.
         let collection: (any StateCollection)?
+        /// The value, if it is a stored map.
+        var stored: (any StoredCollection)?
         let write: @Sendable (inout WireWriter) throws -> Void
         /// The value, if it can be written in pieces.
         let pieces: @Sendable () -> (any Pieces)?
@@ -60,7 +89,8 @@ package struct CapturedState: Sendable {
         /// The type of `LockstepCollections` that should replace the value, if that is a large standard collection. An update
         /// copies such a collection whole while it is captured.
         var replacement: String? {
-            guard collection == nil, let pieces = pieces(), pieces.weight > CapturedState.copiedBytesMax else {
+            guard collection == nil, stored == nil, let pieces = pieces(), pieces.weight > CapturedState.copiedBytesMax
+            else {
                 return nil
             }
             return [.map: "ReplicatedMap", .set: "ReplicatedSet"][pieces.head.tag] ?? "ReplicatedArray"
@@ -88,6 +118,20 @@ package struct CapturedState: Sendable {
     /// The state without its large standard collections.
     var withoutLargeProperties: CapturedState { CapturedState(fields: fields.filter { $0.replacement == nil }) }
 
+    /// Returns the state with another value in place of each stored map.
+    func replacingStoredMaps(by write: @escaping @Sendable (StoredProperty, inout WireWriter) throws -> Void)
+        -> CapturedState
+    {
+        let replaced = fields.map { field in
+            guard let map = field.stored else { return field }
+            let property = StoredProperty(name: field.name, map: map)
+            return Field(name: field.name, type: field.type, collection: nil, write: { try write(property, &$0) }) {
+                nil
+            }
+        }
+        return CapturedState(fields: replaced, token: token)
+    }
+
     /// Encodes the state.
     ///
     /// - Throws: ``LockstepError/Code/encodingFailed``, which names the property, or if two have one name.
@@ -100,7 +144,11 @@ package struct CapturedState: Sendable {
     /// Hashes the state: equal states have equal hashes, also in releases of other levels.
     func hash(into hasher: inout StateHasher) {
         for field in fields where field.name != StateReader.levelName {
-            hasher.combine(named: field.name, isDigest: field.collection != nil, field.write)
+            if let map = field.stored {
+                map.hash(into: &hasher, named: field.name)
+            } else {
+                hasher.combine(named: field.name, isDigest: field.collection != nil, field.write)
+            }
         }
     }
 

@@ -12,6 +12,9 @@ extension GroupOptions.SnapshotPolicy.Retention {
 }
 
 extension GroupHistory {
+    /// The least log that a group with stored maps keeps for members that return.
+    private static let keptLogBytesMin = 256 << 20
+
     /// Returns the oldest snapshot that a retention keeps; nil if there is no snapshot.
     func oldestSnapshot(in retention: GroupOptions.SnapshotPolicy.Retention) -> Snapshot? {
         guard let last = snapshots.last else { return nil }
@@ -37,7 +40,24 @@ extension GroupHistory {
 
     /// Forgets the history that need not be kept.
     mutating func keep(_ retention: GroupOptions.SnapshotPolicy.Retention) {
-        if let oldest = oldestSnapshot(in: retention) { removeAll(before: oldest) }
+        guard let oldest = oldestSnapshot(in: retention) else { return }
+        guard let last = snapshots.last, !last.databaseFiles.isEmpty else { return removeAll(before: oldest) }
+        // Such snapshots are cheap and frequent. Without more of the log, each short absence of a member would cost a whole transfer.
+        switch retention {
+        case .snapshots(...1): removeAll(before: oldest)
+        case .snapshots: removeAll(before: oldest, keepingLogBytes: max(Self.keptLogBytesMin, last.bytes / 10))
+        case .bytes, .age, .everything:
+            removeAll(before: oldest)
+            thinOutSnapshots()
+        }
+    }
+
+    /// Forgets the third latest snapshot, if it spares a reader of the past less of the log than its files may come to take.
+    private mutating func thinOutSnapshots() {
+        guard case let place = snapshots.count - 3, place > 0 else { return }
+        let gap =
+            logBytes(after: snapshots[place - 1].position.index) - logBytes(after: snapshots[place].position.index)
+        if gap < snapshots[place].bytes / 2 { removeSnapshot(at: place) }
     }
 }
 

@@ -11,6 +11,11 @@ extension GroupLog {
         var index: UInt64?
         /// The size of the state at its last weighing or snapshot.
         var bytes = 0
+        /// The part of ``bytes`` that a snapshot only links.
+        var databaseBytes = 0
+        var isCompacting = false
+        /// True if a database was last compacted while the disk had room, and so only if that was cheap.
+        var mayCompactFurther = false
         /// The time at which the weighing has ended, and its nanoseconds, both with those of the snapshot after it.
         var end: Int64?
         var duration: Int64 = 0
@@ -47,6 +52,7 @@ extension GroupLog {
     /// Returns false while a weighing from a time on could still find space to free.
     func wasWeighed(since time: Int64) -> Bool {
         let last = weighing.withLock { $0 }
+        guard !last.isCompacting else { return false }
         // A group that has just been hosted may still get a replica.
         let isSpare = session == nil && now() - last.hostedAt > Self.hostingTime.nanoseconds
         return retentionWhenFreeing == nil || isSpare || last.index == applied.load(ordering: .relaxed)
@@ -56,9 +62,13 @@ extension GroupLog {
     /// Asks the replica for a weighing, if its state has changed and the last weighing is long enough ago.
     func requestWeighing(isTight: Bool, round: Int64) {
         let last = weighing.withLock { $0 }
-        guard retentionWhenFreeing != nil, last.isDue(isTight: isTight, round: round) else { return }
+        guard retentionWhenFreeing != nil, !last.isCompacting, last.isDue(isTight: isTight, round: round) else {
+            return
+        }
         // A state that was not worth a snapshot while the disk had room may be worth one now.
-        let isWeighed = last.index == applied.load(ordering: .relaxed) && !isWorthFreeing(last.bytes, isTight: isTight)
+        let isWeighed =
+            last.index == applied.load(ordering: .relaxed) && !isWorthFreeing(last, isTight: isTight)
+            && !(isTight && last.mayCompactFurther)
         guard !isWeighed, isTight || replaceableBytes >= Self.gainBytesMin else { return }
         wantsWeighing.store(true, ordering: .relaxed)
         session?.wake()
@@ -78,16 +88,28 @@ extension GroupLog {
         let isTight = node.diskWatch.pressure > .normal
         // An update copies a large standard collection while the state is held.
         guard isTight || !state.hasLargeStandardCollections else { return }
-        let bytes = try state.countBytes()
-        weighing.withLock { $0.bytes = bytes }
-        defer { weighing.withLock { $0.index = index } }
-        guard isWorthFreeing(bytes, isTight: isTight) else { return }
+        let databaseBytes = try state.checkpoint?.countBytes() ?? 0
+        let bytes = try state.countBytes() + databaseBytes
+        let weight = weighing.withLock {
+            $0.bytes = bytes
+            $0.databaseBytes = databaseBytes
+            $0.mayCompactFurther = databaseBytes > 0 && !isTight
+            return $0
+        }
+        defer {
+            weighing.withLock { $0.index = index }
+            if let database = state.checkpoint?.database { compact(database, isTight: isTight) }
+        }
+        guard isWorthFreeing(weight, isTight: isTight) else { return }
         try writeSnapshot()
         node.diskWatch.noteFreedSpace()
     }
 
-    private func isWorthFreeing(_ stateBytes: Int, isTight: Bool) -> Bool {
-        guard let budget = node.diskWatch.budget, stateBytes + budget.floor <= budget.free else { return false }
+    private func isWorthFreeing(_ weight: Weighing, isTight: Bool) -> Bool {
+        let stateBytes = weight.bytes
+        guard let budget = node.diskWatch.budget, stateBytes - weight.databaseBytes + budget.floor <= budget.free else {
+            return false
+        }
         guard isTight else { return replaceableBytes - stateBytes >= max(stateBytes, Self.gainBytesMin) }
         let gain = (history?.restartBytes ?? 0) - stateBytes
         return gain >= max(stateBytes / 16, Self.tightGainBytesMin)

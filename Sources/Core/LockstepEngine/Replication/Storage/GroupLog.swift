@@ -29,6 +29,10 @@ package final class GroupLog: Sendable {
     let wantsWeighing = Atomic(false)
     private let state: Mutex<State>
 
+    /// The least nanoseconds before an early snapshot, and that pause as a multiple of the last encoding of the state in memory.
+    private static let snapshotPauseMin: Int64 = 1_000_000_000
+    private static let snapshotPausePerEncoding: Int64 = 10
+
     private struct State {
         /// The intact part of a damaged history. The files stay as they are until the group goes on from it.
         var intact: HistoryReader?
@@ -37,6 +41,8 @@ package final class GroupLog: Sendable {
         var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
         /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
         var snapshotCost: Int?
+        /// The time before which ``requestEarlySnapshot()`` causes no snapshot.
+        var pauseEnd: Int64 = 0
         /// The index of the first snapshot after the damage that was found since the start; nil until that snapshot is written.
         var firstTrusted: UInt64? = 0
     }
@@ -211,6 +217,9 @@ package final class GroupLog: Sendable {
         return growth >= policy.logBytes && growth >= node.logBytes(perSnapshotOf: cost) || now() >= last.time
     }
 
+    /// Makes the next snapshot due soon, however short the log is.
+    func requestEarlySnapshot() { state.withLock { $0.snapshot.time = min($0.snapshot.time, $0.pauseEnd) } }
+
     /// Plans the next snapshot of a history that was loaded, or that has just got one.
     ///
     /// - Parameter cost: The bytes that the next snapshot is expected to write; nil for the size of the last one.
@@ -222,9 +231,9 @@ package final class GroupLog: Sendable {
         let bytes = node.bytesWritten.load(ordering: .relaxed) - segments * node.store.segmentBytes
         let former = state.withLock { state in
             state.snapshot = (last.position.index, bytes, policy.interval.deadline)
-            return exchange(&state.snapshotCost, with: cost ?? last.bytes)
+            return exchange(&state.snapshotCost, with: cost ?? last.layerBytes)
         }
-        node.replaceSnapshotCost(former, by: cost ?? last.bytes)
+        node.replaceSnapshotCost(former, by: cost ?? last.layerBytes)
     }
 
     enum SnapshotCause: Comparable {
@@ -272,7 +281,11 @@ package final class GroupLog: Sendable {
         let base = isWhole ? nil : intactBase(in: session, isRequested: cause == .requested)
         let repairs = isSuspect || verdict != nil && verdict != reader.history.stored.snapshotVerdict
         let space = SnapshotSpace(for: self, mayGiveUp: !repairs)
+        let start = now()
         let (file, next) = try captured.write(at: position, to: node.store, after: base, taking: space)
+        let pause = max(Self.snapshotPauseMin, Self.snapshotPausePerEncoding * (now() - start))
+        if let checkpoint = captured.checkpoint { try linkFiles(of: checkpoint, into: file) }
+        state.withLock { $0.pauseEnd = now() + pause }
         let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
         let freesSpace = cause == .freeingSpace || node.diskWatch.pressure > .normal
         let retention = (freesSpace ? retentionWhenFreeing : nil) ?? policy.retention
@@ -287,7 +300,10 @@ package final class GroupLog: Sendable {
             // A delta that was begun before the damage was found repairs nothing.
             if next.layers.count == 1 { state.withLock { $0.firstTrusted = $0.firstTrusted ?? position.index } }
             if !isSuspect { planSnapshot(countingLog: false, cost: next.cost) }
-            weighing.withLock { $0.bytes = file.snapshot.bytes }
+            weighing.withLock {
+                $0.bytes = file.snapshot.bytes
+                $0.databaseBytes = file.snapshot.databaseFiles.bytes
+            }
             withExtendedLifetime(space) { done(failure) }
         }
     }
@@ -309,12 +325,19 @@ package final class GroupLog: Sendable {
     var isSuspect: Bool { state.withLock { $0.firstTrusted == nil } }
 
     /// Returns the oldest snapshot of a history that has no known damage after it; nil if there is none.
-    package func firstTrustedSnapshot(of history: GroupHistory) -> Snapshot? {
+    func firstTrustedSnapshot(of history: GroupHistory) -> Snapshot? {
         state.withLock(\.firstTrusted).flatMap { index in history.snapshots.first { $0.position.index >= index } }
+    }
+
+    /// Returns the index from which a history has entries without known damage; nil if there is no such index.
+    package func firstTrustedIndex(of history: GroupHistory) -> UInt64? {
+        guard let trusted = state.withLock(\.firstTrusted) else { return nil }
+        return history.earlyEntriesStart.map { max($0, trusted) } ?? firstTrustedSnapshot(of: history)?.position.index
     }
 
     /// Notes damage in the history of a running replica, which then writes a new snapshot.
     package func noteDamage(_ error: LogError) {
+        guard !isDamageOfRows(error) else { return stop(because: LockstepError(error)) }
         node.logger.warning(
             "a log is damaged, and gets a new snapshot", metadata: ["group": "\(group)", "reason": "\(error)"])
         state.withLock {

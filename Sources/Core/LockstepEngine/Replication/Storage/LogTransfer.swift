@@ -7,6 +7,10 @@ import Logging
 private enum LogTransfer: Codable {
     /// A snapshot, which shares its first layers with the snapshot before it. Its other layers follow.
     case snapshot(LogPosition, sharedLayers: Int, isLast: Bool)
+    /// A database file, whose pieces follow as frames. These files come before the layers.
+    case databaseFile(name: String)
+    /// A database file that the snapshot before has too.
+    case sharedDatabaseFile(name: String)
     /// A layer, whose frames follow.
     case layer
     case frame(bytes: Int)
@@ -63,6 +67,7 @@ extension GroupLog {
             throw StateInterruption.isNotReady
         }
         let first = firstTrustedSnapshot(of: history) ?? last
+        let firstIndex = firstTrustedIndex(of: history) ?? last.position.index
         let common =
             node.rules.contains(.voidBeyondTrim)
             ? history.outline.commonPrefix(with: request.outline) : request.outline.end.index
@@ -79,7 +84,7 @@ extension GroupLog {
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
         let isEnough =
-            !needsSnapshot && !mayBeWrong && common > 0 && common >= max(request.firstSnapshot, first.position.index)
+            !needsSnapshot && !mayBeWrong && common > 0 && common >= max(request.firstSnapshot, firstIndex)
             && history.logBytes(after: common) <= history.bytes(from: snapshots[0])
         guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
             throw StateInterruption.isNotReady
@@ -94,6 +99,7 @@ extension GroupLog {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
             let shared = zip(former?.layers ?? [], snapshot.layers).count(where: ==)
             try chunks.write(.snapshot(snapshot.position, sharedLayers: shared, isLast: snapshot == last))
+            try chunks.write(snapshot.databaseFiles, after: Set(former?.databaseFiles ?? []), in: reader)
             for layer in snapshot.layers.dropFirst(shared) {
                 try chunks.write(.layer)
                 var frames = try reader.open(layer)
@@ -137,7 +143,7 @@ extension LogSession {
                 history.add(notes)
                 log.adopt(&history, skipping: sender.skipped)
             }
-        case .layer, .frame: break
+        case .databaseFile, .sharedDatabaseFile, .layer, .frame: break
         }
         let start = log.reader.history.end
         let calls = check ?? CallCheck(log.schema, after: [log.formerSchema].compactMap(\.self))
@@ -181,17 +187,15 @@ extension LogSession {
             guard case .snapshot(let position, let shared, let isLast) = part else { throw Self.outOfPlace }
             var layers = Array(snapshots.last?.layers.prefix(max(shared, 0)) ?? [])
             part = try chunks.read { try $0.read() }
+            let database = try receiveDatabase(with: &part, after: snapshots.last, &chunks)
             while case .layer = part {
                 let file = try store.makeSnapshot(at: position, over: layers)
-                part = try chunks.read { try $0.read() }
-                while case .frame(let count) = part {
-                    try file.append(chunks.readBytes(count))
-                    part = try chunks.read { try $0.read() }
-                }
+                part = try chunks.readFrames(file.append)
                 try file.finish()
                 files.append(file)
                 layers = file.snapshot.layers
             }
+            files.last?.attach(database.files, keeping: database.writers)
             guard let snapshot = files.last?.snapshot, snapshot.position == position else { throw Self.outOfPlace }
             snapshots.append(snapshot)
             if isLast { break }
@@ -226,10 +230,59 @@ extension LogSession {
         return reader.history.bytes(from: reader.history.snapshots[0])
     }
 
+    /// Writes the database files that come next, and returns all such files of their snapshot.
+    private func receiveDatabase(
+        with part: inout LogTransfer, after former: Snapshot?, _ chunks: inout StateChunkReader
+    ) throws -> (files: [DatabaseFile], writers: [DatabaseFile.Writer]) {
+        let shared = Dictionary(grouping: former?.databaseFiles ?? [], by: \.name)
+        var files: [DatabaseFile] = []
+        var writers: [DatabaseFile.Writer] = []
+        while true {
+            switch part {
+            case .sharedDatabaseFile(let name):
+                guard let file = shared[name]?.first else { throw Self.outOfPlace }
+                files.append(file)
+                part = try chunks.read { try $0.read() }
+            case .databaseFile(let name):
+                let writer = try DatabaseFile.Writer(named: name, in: log.node.store)
+                part = try chunks.readFrames(writer.append)
+                try writer.finish()
+                writers.append(writer)
+                files.append(writer.result)
+            default: return (files, writers)
+            }
+        }
+    }
+
     private static let outOfPlace = WireError.malformed(offset: 0, reason: "a part of a log is out of place")
 }
 
+extension StateChunkReader {
+    /// Passes the frames that come next to `body`, and returns the part after them.
+    fileprivate mutating func readFrames(_ body: ([UInt8]) throws -> Void) throws -> LogTransfer {
+        while true {
+            let part: LogTransfer = try read { try $0.read() }
+            guard case .frame(let count) = part else { return part }
+            try body(readBytes(count))
+        }
+    }
+}
+
 extension StateChunkWriter {
+    fileprivate mutating func write(_ files: [DatabaseFile], after sent: Set<DatabaseFile>, in reader: HistoryReader)
+        throws
+    {
+        for file in files {
+            guard !sent.contains(file) else {
+                try write(.sharedDatabaseFile(name: file.name))
+                continue
+            }
+            try write(.databaseFile(name: file.name))
+            var pieces = try reader.open(file)
+            while let piece = try pieces.next() { try write(.frame(bytes: piece.count), piece) }
+        }
+    }
+
     fileprivate mutating func write(_ reader: HistoryReader, from first: UInt64, to last: UInt64) throws {
         try reader.forEachJoinedRecord(from: first, to: last) {
             try write(.record(start: $0.start, end: $0.end, bytes: $0.bytes.count), $0.bytes)

@@ -7,6 +7,10 @@ package struct LoggedState: Sendable {
     private let source: Source
     /// The check of the pending work in the state; nil if this build has written the state.
     var callCheck: CallCheck?
+    /// The place of the rows of a stored state.
+    var databaseSite: DatabaseSite?
+    /// The rows of a captured state; nil if it has no stored maps.
+    private(set) var checkpoint: (any DatabaseCheckpoint)?
 
     private enum Source {
         case captured(CapturedState)
@@ -38,6 +42,12 @@ package struct LoggedState: Sendable {
         source = .captured(state)
     }
 
+    /// Creates a state whose stored maps are in a checkpoint.
+    init(_ header: Header, _ state: CapturedState, _ checkpoint: any DatabaseCheckpoint) {
+        self.init(header, state.replacingStoredMaps { try checkpoint.writeReference(toMap: $0.name, to: &$1) })
+        self.checkpoint = checkpoint
+    }
+
     /// Reads the header of a snapshot.
     package init(_ snapshot: Snapshot, in reader: HistoryReader, progress: LoadProgress? = nil) throws {
         var layers = try snapshot.layers.map(reader.open)
@@ -45,6 +55,9 @@ package struct LoggedState: Sendable {
         for place in layers.indices { top = try layers[place].next() ?? [] }
         header = try WireReader.value(in: top)
         source = .stored(layers, progress)
+        databaseSite = DatabaseSite(
+            files: snapshot.databaseFiles, in: LocalDisk(reader.store.disk.path), isWritable: reader.store.isWritable)
+        progress?.add(snapshot.databaseFiles.bytes)
     }
 
     /// Begins to read the state. The caller must end that with ``ReplicaSnapshot/finish()``.
@@ -55,7 +68,8 @@ package struct LoggedState: Sendable {
             case .stored(let layers, let progress):
                 .incoming(try Self.merge(layers.map { ChunkSource($0, progress).begin() }))
             }
-        return ReplicaSnapshot(updates: header.updates, executed: [], state: state, callCheck: callCheck)
+        return ReplicaSnapshot(
+            updates: header.updates, executed: [], state: state, callCheck: callCheck, databaseSite: databaseSite)
     }
 
     /// Returns a property of a stored state that is written in one piece; nil if there is none. It reads the top layer only.
@@ -100,7 +114,7 @@ package struct LoggedState: Sendable {
 
     var hasLargeStandardCollections: Bool { !captured.largeProperties.isEmpty }
 
-    /// Returns the size of a whole snapshot of a captured state. It takes as long as the encoding.
+    /// Returns the size of a whole snapshot of a captured state, without its database files. It takes as long as the encoding.
     func countBytes() throws -> Int {
         let bytes = Atomic(0)
         try encode([:], sortingKeys: false) { bytes.add($0.size, ordering: .relaxed) }

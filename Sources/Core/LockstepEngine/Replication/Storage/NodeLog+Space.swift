@@ -41,7 +41,8 @@ extension NodeLog {
         var stateBytes = 0
         for (name, history) in store.manifest.groups {
             guard let end = ends[name], let first = history.snapshots.first else { continue }
-            let logBytes = end >= first.position.index ? history.logBytes(after: end) : .max
+            let start = history.earlyEntriesStart ?? first.position.index
+            let logBytes = end >= start ? history.logBytes(after: end) : .max
             transferBytes += min(logBytes, history.restartBytes)
             stateBytes += history.restartBytes
         }

@@ -171,6 +171,7 @@ final class MirrorDirectory {
         }
         var position = snapshot.position
         for layer in snapshot.layers { try reader.verify(layer) }
+        for file in snapshot.databaseFiles { try reader.verify(file) }
         try reader.forEachRecord(from: position.index, to: index) { position = $0.end }
         guard position.index == index else {
             throw LogError.damaged(store.disk.path, "\"\(group)\" ends before its cut")

@@ -26,12 +26,6 @@ final class MirroredLogs {
         var incoming: IncomingSnapshot?
     }
 
-    private struct IncomingSnapshot {
-        var progress: SnapshotProgress
-        /// One file for each layer so far. The last file gets the next frame.
-        var files: [SnapshotWriter]
-    }
-
     let directory: MirrorDirectory
     var cutFinder = CutFinder()
     /// The bytes of the entries and the snapshots that have arrived since the directory was opened.
@@ -156,32 +150,19 @@ final class MirroredLogs {
     /// Begins the mirror's copy of a member's snapshot, and discards any incomplete copy.
     func beginSnapshot(_ original: Snapshot, of group: String) throws {
         guard logs[group] != nil else { return }
-        let file = try directory.store.makeSnapshot(at: original.position)
-        logs[group]?.incoming = IncomingSnapshot(progress: SnapshotProgress(snapshot: original), files: [file])
+        logs[group]?.incoming = try IncomingSnapshot(original, in: directory.store)
     }
 
     func append(frame: [UInt8], to group: String) throws {
-        try logs[group]?.incoming?.files.last?.append(frame)
-        logs[group]?.incoming?.progress.frames += 1
+        try logs[group]?.incoming?.append(frame)
         bytesReceived += frame.count
     }
 
-    /// Ends a layer of the snapshot that is arriving. Returns true if the snapshot is complete.
+    /// Ends a file of the snapshot that is arriving. Returns true if the snapshot is complete.
     func endLayer(of group: String) throws -> Bool {
-        guard var incoming = logs[group]?.incoming, let file = incoming.files.last else { return false }
-        try file.finish()
-        incoming.progress.layers += 1
-        incoming.progress.frames = 0
-
-        let hasMoreLayers = incoming.progress.layers < incoming.progress.snapshot.layers.count
-        if hasMoreLayers {
-            let next = try directory.store.makeSnapshot(at: file.snapshot.position, over: file.snapshot.layers)
-            incoming.files.append(next)
-            logs[group]?.incoming = incoming
-            return false
-        }
+        guard let incoming = logs[group]?.incoming, let snapshot = try incoming.endFile() else { return false }
         logs[group]?.incoming = nil
-        try add(file.snapshot, in: incoming.files, to: group)
+        try add(snapshot, in: incoming.layers, to: group)
         return true
     }
 

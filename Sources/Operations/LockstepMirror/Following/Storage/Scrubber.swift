@@ -57,6 +57,7 @@ final class Scrubber: Sendable {
         for layer in Set(reader.history.snapshots.flatMap(\.layers)) {
             try reader.verify(layer)
         }
+        for file in Set(reader.history.snapshots.flatMap(\.databaseFiles)) { try reader.verify(file) }
         try reader.forEachRecord(from: first.position.index) { _ in }
     }
 }

@@ -1,0 +1,100 @@
+/// A file of the database that holds a snapshot's stored maps. It never changes, so consecutive snapshots share most such files.
+package struct DatabaseFile: Sendable, Hashable, Codable {
+    /// The name in the data directory.
+    package let file: String
+    /// The name that the database has given the file.
+    package let name: String
+    package fileprivate(set) var bytes = 0
+    fileprivate var checksum: UInt64 = 0
+
+    /// True for the large files, whose damage the database notices when it reads them. It may not notice damage in its other files.
+    package var hasRows: Bool { name.hasSuffix(".sst") || name.hasSuffix(".blob") }
+
+    /// The size of the pieces in which a file is read, and after four of which a copy is flushed.
+    private static let pieceBytes = 1 << 18
+
+    /// Reads a file in pieces, and checks the whole file before it returns the last piece.
+    package struct Reader: Sendable {
+        private let expected: DatabaseFile
+        private let file: any DiskFile
+        private let path: String
+        private var offset = 0
+        private var checksum: UInt64 = 0
+
+        /// Opens a file, and checks its size.
+        init(_ expected: DatabaseFile, on disk: any Disk) throws(LogError) {
+            self.expected = expected
+            path = "\(disk.path)/\(expected.file)"
+            file = try disk.open(expected.file, forWriting: false, isDirect: false)
+            let size = try file.size()
+            guard size == expected.bytes else {
+                throw .damaged(path, "it has \(size) bytes instead of \(expected.bytes)")
+            }
+        }
+
+        /// Returns the next piece; nil after the last piece.
+        package mutating func next() throws(LogError) -> [UInt8]? {
+            guard offset < expected.bytes else { return nil }
+            let buffer = BlockBuffer()
+            try file.read(offset..<offset + pieceBytes, into: buffer)
+            checksum = buffer.checksum(of: 0..<buffer.count, after: checksum)
+            offset += pieceBytes
+            guard offset < expected.bytes || checksum == expected.checksum else {
+                throw .damaged(path, "it fails its checksum")
+            }
+            return withExtendedLifetime(buffer) { Array(buffer.bytes) }
+        }
+    }
+
+    /// Adds a file to a data directory. The file is deleted unless a history names it before the writer is released.
+    ///
+    /// `@unchecked Sendable`: one thread writes, and hands the finished writer on.
+    package final class Writer: @unchecked Sendable {
+        package private(set) var result: DatabaseFile
+        private let pin: LogStore.Pin
+        /// Nil once the file is finished, since a snapshot may have thousands of files.
+        private var file: (any DiskFile)?
+
+        /// Begins an empty file.
+        package init(named name: String, in store: LogStore) throws(LogError) {
+            pin = store.pinNewFile(LogStore.databasePrefix)
+            result = DatabaseFile(file: pin.files[0], name: name)
+            file = try store.disk.open(result.file, forWriting: true, isDirect: false)
+        }
+
+        /// Makes a hard link to a file in a folder of the same file system, and finishes that link.
+        package init(linking name: String, in folder: LocalDisk, into store: LogStore) throws(LogError) {
+            pin = store.pinNewFile(LogStore.databasePrefix)
+            result = DatabaseFile(file: pin.files[0], name: name)
+            try folder.link(name, to: "\(store.disk.path)/\(result.file)")
+            let file = try store.disk.open(result.file, forWriting: true, isDirect: false)
+            let buffer = BlockBuffer()
+            repeat {
+                try file.read(result.bytes..<result.bytes + pieceBytes, into: buffer)
+                count(buffer)
+            } while buffer.count > 0
+            try file.sync()
+        }
+
+        package func append(_ piece: [UInt8]) throws(LogError) {
+            let buffer = BlockBuffer()
+            buffer.append(piece)
+            try file?.write(buffer.bytes, at: result.bytes)
+            count(buffer)
+            if result.bytes.isMultiple(of: 4 * pieceBytes) { try file?.sync() }
+        }
+
+        private func count(_ piece: BlockBuffer) {
+            result.checksum = piece.checksum(of: 0..<piece.count, after: result.checksum)
+            result.bytes += piece.count
+        }
+
+        /// Makes the contents durable. The name becomes durable with the next layer that is finished.
+        package func finish() throws(LogError) { try file.take()?.sync() }
+    }
+}
+
+extension Sequence<DatabaseFile> {
+    /// The size of all files.
+    package var bytes: Int { reduce(0) { $0 + $1.bytes } }
+}

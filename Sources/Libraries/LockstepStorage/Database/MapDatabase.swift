@@ -1,0 +1,174 @@
+import Dispatch
+import Glibc
+import Lockstep
+import LockstepLog
+import Synchronization
+
+/// The scratch database of one instance of an actor. Only its checkpoints outlive the process.
+///
+/// `@unchecked Sendable`: only the thread that has the actor uses the variables.
+final class MapDatabase: StateDatabase, @unchecked Sendable {
+    /// The size of the changes that are written together. The actor runs nothing meanwhile, for a few milliseconds.
+    static let changedBytesMax = 128 << 10
+    /// The reads and the written bytes that a replay should not exceed. Either takes about a second with a cold cache.
+    private static let replayReadsMax = 10_000 * Table.seekCost
+    private static let replayBytesMax = 128 << 20
+
+    private let site: DatabaseSite
+    private let memory: StorageMemory
+    /// Nil until the first row is written.
+    private var writer: TableWriter?
+    private let compactor = AtomicLazyReference<Compactor>()
+    /// The progress of the last checkpoint, during which the database must not change.
+    private var checkpointProgress = DispatchGroup()
+    private let recentReads = Atomic(0)
+    /// The work of the updates since the last checkpoint.
+    private var replay = (reads: 0, bytes: 0)
+
+    init(_ site: DatabaseSite) throws {
+        self.site = site
+        memory = StorageMemory(totalBytes: site.memoryBytes)
+        if site.isWritable { try ScratchFolder.removeLeftovers(in: site.directory) }
+        if !site.files.isEmpty { _ = try reportingFailure(openWriter) }
+    }
+
+    private func openWriter() throws -> TableWriter {
+        if let writer { return writer }
+        let opened = try TableWriter(site, memory)
+        writer = opened
+        _ = compactor.storeIfNil(opened.compactor)
+        return opened
+    }
+
+    // MARK: - Loading a snapshot
+
+    /// Returns a table of the files with which the database has begun.
+    func table(numbered number: UInt64) throws -> Table {
+        guard let writer, writer.revisions[number] == 0 else {
+            throw LockstepError(LogError.damaged(site.directory.path, "a snapshot lacks the rows of a stored map"))
+        }
+        return Table(id: Table.ID(number: number), database: self, snapshot: try writer.finish())
+    }
+
+    /// Writes the changes of a map that is being filled, and leaves all other tables as they are.
+    func writePart(of box: RowsBox) throws { try reportingFailure { try write([box], dropsOthers: false) } }
+
+    // MARK: - Between updates
+
+    func noteRead(costing cost: Int) { recentReads.add(cost, ordering: .relaxed) }
+
+    func beginUpdates() { recentReads.store(0, ordering: .relaxed) }
+
+    func endEntry(of maps: [StoredProperty], beginsView: Bool) {
+        var bytes = 0
+        for map in maps {
+            map.owner.box.rows.withLock { rows in
+                rows.endEntry(beginsView: beginsView)
+                bytes += rows.changedBytes
+            }
+        }
+        let isDue = bytes >= Self.changedBytesMax && checkpointProgress.wait(timeout: .now()) == .success
+        if isDue || bytes >= memory.bufferBytes {
+            writeOrAbandon(maps)
+            replay.bytes += bytes
+        }
+        replay.reads += recentReads.exchange(0, ordering: .relaxed)
+        if replay.reads > Self.replayReadsMax || replay.bytes > Self.replayBytesMax { site.requestSnapshot() }
+    }
+
+    func beginCheckpoint(of maps: [StoredProperty]) -> any DatabaseCheckpoint {
+        var references: [String: Result<MapCheckpoint.Reference, any Error>] = [:]
+        for (map, rows) in zip(maps, writeOrAbandon(maps)) {
+            let forms = rows.table == nil ? [] : rows.formerForms + [map.owner.form]
+            let reference = MapCheckpoint.Reference(table: rows.table?.id.number, forms: forms, writeSum: rows.writeSum)
+            references[map.name] = rows.unstorableError.map { .failure($0) } ?? .success(reference)
+        }
+        replay = (0, 0)
+        let checkpoint = MapCheckpoint(of: self, references) { [self, database = writer?.database] in
+            try database.map(writeCheckpoint)
+        }
+        checkpointProgress = checkpoint.progress
+        return checkpoint
+    }
+
+    private func writeCheckpoint(of database: RocksDatabase) throws -> ScratchFolder {
+        let folder = ScratchFolder(in: site.directory.path)
+        try database.writeCheckpoint(to: folder.path)
+        // A start sets its own options, and the write-ahead log is empty.
+        let files = LocalDisk(folder.path)
+        for name in try files.list() where name.hasPrefix("OPTIONS") || name.hasSuffix(".log") {
+            try files.remove(name)
+        }
+        try compactor.load()?.adjustCollection()
+        return folder
+    }
+
+    @discardableResult
+    private func writeOrAbandon(_ maps: [StoredProperty]) -> [Rows] {
+        do { return try write(maps.map(\.owner.box), dropsOthers: true) } catch { abandon(because: error) }
+    }
+
+    /// Gives each map a table of its own with all its rows, and returns the new rows of the maps.
+    @discardableResult
+    private func write(_ boxes: [RowsBox], dropsOthers: Bool) throws -> [Rows] {
+        var all = boxes.map(\.value)
+        guard writer != nil || all.contains(where: \.needsTable) else { return all }
+        checkpointProgress.wait()
+        let writer = try openWriter()
+        var tables: [ObjectIdentifier: Table.ID] = [:]
+        for (box, rows) in zip(boxes, all) where rows.needsTable && tables[ObjectIdentifier(box)] == nil {
+            // Of two copies of a map, the first keeps the table.
+            if let table = rows.table, table.database === self, writer.revisions[table.id.number] == table.id.revision,
+                !tables.values.contains(where: { $0.number == table.id.number })
+            {
+                tables[ObjectIdentifier(box)] = try writer.update(table.id, with: rows)
+            } else {
+                tables[ObjectIdentifier(box)] = try writer.makeTable(of: rows)
+            }
+        }
+        if dropsOthers { try writer.keep(only: Set(tables.values.map(\.number))) }
+        // An unchanged map gets the new snapshot too, because its former snapshot keeps the removed rows of all tables.
+        let snapshot = try writer.finish()
+        for (place, box) in boxes.enumerated() {
+            all[place].rebase(
+                on: tables[ObjectIdentifier(box)].map { Table(id: $0, database: self, snapshot: snapshot) })
+            box.rows.withLock { $0 = all[place] }
+        }
+        return all
+    }
+
+    // MARK: - From any thread
+
+    func compact(isDiskTight: Bool, freeBytes: Int) throws -> Bool {
+        try reportingFailure { try compactor.load()?.compact(isDiskTight: isDiskTight, freeBytes: freeBytes) ?? false }
+    }
+
+    /// Runs `body`, and reports its error to the node.
+    @discardableResult
+    func reportingFailure<Value>(_ body: () throws -> Value) throws -> Value {
+        do {
+            return try body()
+        } catch {
+            site.reportFailure(LockstepError(storage: error))
+            throw error
+        }
+    }
+
+    /// Stops the replica in the middle of a method. Any value or error would let it differ from the replicas whose disks work.
+    func abandon(because error: any Error) -> Never {
+        site.reportFailure(LockstepError(storage: error))
+        site.abandonMethod()
+        while true { Glibc.pause() }
+    }
+}
+
+extension Rows {
+    fileprivate var needsTable: Bool { table != nil || changedBytes > 0 }
+}
+
+extension StoredProperty {
+    fileprivate var owner: any RowsOwner {
+        guard let owner = map as? any RowsOwner else { preconditionFailure("a stored map must be of this module") }
+        return owner
+    }
+}

@@ -1,0 +1,120 @@
+import FoundationEssentials
+import LockstepLog
+import LockstepProcesses
+import LockstepStorage
+import LockstepTesting
+import Testing
+
+@Suite("Groups with stored maps", .timeLimit(.minutes(2)))
+struct StoredGroupTests {
+    @Test("After a crash of all nodes each update has run once, whether it was before or after the snapshot")
+    func restart() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }
+            try await archive["a"].add(0..<300)
+            try await archive["a"].group.takeSnapshot()
+            try await archive["a"].add(300..<600)
+            try await archive["b"].group.takeSnapshot()
+            try await cluster.restart()
+            for name in cluster.names { #expect(try await archive[name].has(exactly: 0..<600)) }
+        }
+    }
+
+    @Test("A node with an empty directory, or without any, gets all rows", arguments: [true, false])
+    func transfer(isDurable: Bool) async throws {
+        try await withTestCluster(of: 3, durable: isDurable) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }
+            let directory = try cluster.directory(of: "c")
+            for start in [0, 300] {
+                try await archive["a"].add(start..<start + 300)
+                for name in cluster.names where isDurable { try await archive[name].group.takeSnapshot() }
+            }
+            try await cluster.crash(["c"])
+            if isDurable { try FileManager.default.moveItem(atPath: directory, toPath: directory + "-lost") }
+            try await cluster.start(["c"])
+            #expect(try await archive["c"].has(exactly: 0..<600))
+            guard isDurable else { return }
+            let snapshots = try history(in: directory).snapshots
+            #expect(!Set(snapshots[0].databaseFiles).isDisjoint(with: snapshots[1].databaseFiles))
+        }
+    }
+
+    @Test("A node that has missed several snapshots gets only the log")
+    func shortAbsence() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }
+            try await archive["a"].add(0..<1000)
+            let version = try await archive["c"].group.takeSnapshot()
+            try await cluster.crash(["c"])
+            for key in 1000..<1003 {
+                try await archive["a"].add(key..<key + 1)
+                for name in ["a", "b"] { try await archive[name].group.takeSnapshot() }
+            }
+            try await cluster.start(["c"])
+            #expect(try await archive["c"].has(exactly: 0..<1003))
+            #expect(try history(in: cluster.directory(of: "c")).snapshots.last?.position.version == version)
+        }
+    }
+
+    @Test(
+        "A node with a damaged file gives no answer, says why it stops, and is refilled",
+        arguments: [".blob", ".sst", "MANIFEST"])
+    func damage(of part: String) async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }
+            for start in [0, 300] {
+                try await archive["a"].add(start..<start + 300)
+                try await archive["c"].group.takeSnapshot()
+            }
+            for file in try databaseFiles(named: part, in: cluster.directory(of: "c")) {
+                var bytes = try Data(contentsOf: file)
+                bytes[100] ^= 1
+                try bytes.write(to: file)
+            }
+            if part != "MANIFEST" {
+                let node = try cluster["c"]
+                await #expect(throws: LockstepError.self) { try await archive["c"].has(exactly: 0..<600) }
+                let error = await #expect(throws: LockstepError.self) { try await node.run() }
+                #expect(error?.code == .storageFailed && error?.message.contains("refill") == true)
+            }
+            try await cluster.crash(["c"])
+            try await cluster.start(["c"])
+            #expect(try await archive["c"].has(exactly: 0..<600))
+        }
+    }
+
+    @Test("A query of the past sees the rows of that version")
+    func past() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }["a"]
+            try await archive.add(0..<300)
+            let version = try await archive.group.takeSnapshot()
+            try await archive.add(300..<600)
+            try await archive.remove(0..<600)
+            try await archive.group.takeSnapshot()
+            #expect(try await archive.at(version: version + 1).has(exactly: 0..<600))
+            #expect(try await archive.at(version: version).has(exactly: 0..<300))
+        }
+    }
+
+    @Test("A backup has all rows, and a replay reads them without a change to the backup")
+    func backup() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }["a"]
+            for start in [0, 300, 600] {
+                try await archive.group.takeSnapshot()
+                try await archive.add(start..<start + 300)
+            }
+            let folder = try TemporaryFolder()
+            defer { withExtendedLifetime(folder) {} }
+            let copy = LocalDisk(folder.path)
+            let source = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .read)
+            try DirectoryCopy(on: copy).fill(
+                from: source, as: Manifest(owner: source.manifest.owner, identity: 1), coding: .wire)
+            let files = try copy.list()
+            let report = try await LogReplay(of: "archive", in: [copy.path]).run { Archive(actorSystem: $0) }
+            #expect(try await report.stateHashes == [archive.group.status(hashingState: true).stateHash])
+            #expect(try copy.list() == files)
+        }
+    }
+}
