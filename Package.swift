@@ -168,6 +168,7 @@ let package = Package(
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
         .executable(name: "lockstep-demo", targets: ["LockstepDemo"]),
+        .executable(name: "lockstep-shelf", targets: ["LockstepShelf"]),
     ],
     traits: [
         .trait(name: "TLS", description: "TLS between hosts. It takes longer to build than all the rest."),
@@ -341,6 +342,7 @@ let package = Package(
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
                 "LockstepShards", "LockstepSimulation", "LockstepTesting", .argumentParser,
             ]),
+        .program("Lab/LockstepShelf", ["LockstepSettings", "LockstepStorage"]),
         .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
         // Tests.

@@ -1,0 +1,176 @@
+"""Stored maps in real processes: at real size, and under power cuts. The tests print the figures of `Benchmarks/README.md`."""
+
+import contextlib
+import fcntl
+import os
+import random
+import re
+import shutil
+import statistics
+import struct
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from harness.processes import end_together, run, run_lockstep
+from harness.programs import built
+from harness.waiting import until
+
+NAMES = "abc"
+CONTAINER = 256 << 20
+ROW = 16_000
+# The request and the flag with which ext4 forgets all that was not synced.
+EXT4_IOC_SHUTDOWN = 0x8004587D
+EXT4_GOING_FLAGS_NOLOGFLUSH = 2
+
+
+class Shelves:
+    """Three nodes of `lockstep-shelf`."""
+
+    def __init__(self, processes, folder):
+        self.processes = processes
+        self.logs = folder
+        self.data = folder / "data"
+        self.data.mkdir()
+        self.cluster = f"shelf-{uuid.uuid4().hex[:12]}"
+        self.settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5)}
+        self.nodes = {}
+
+    def start(self, names=NAMES):
+        """Starts some nodes, and returns the seconds until they have answered a query."""
+        began = time.monotonic()
+        for name in names:
+            own = {"LOCKSTEP_NAME": name, "LOCKSTEP_DATA_DIRECTORY": str(self.data / name), "MALLOC_ARENA_MAX": "4"}
+            with open(self.logs / f"{name}.log", "a") as log:
+                self.nodes[name] = self.processes.start([built("lockstep-shelf")], self.settings | own, stderr=log)
+        for name in names:
+            self.ask(name, "total")
+        return time.monotonic() - began
+
+    def kill(self, names=NAMES):
+        end_together([self.nodes[name] for name in names])
+        for name in names:
+            self.nodes[name].stdin.close()
+            self.nodes[name].stdout.close()
+
+    def restart(self):
+        self.kill()
+        return self.start()
+
+    def ask(self, name, *words):
+        os.write(self.nodes[name].stdin.fileno(), " ".join(map(str, words)).encode() + b"\n")
+        answer = self.nodes[name].stdout.readline().strip()
+        if not answer.isdigit():
+            raise ConnectionError(answer)
+        return int(answer)
+
+    def check(self, keys):
+        """Lets each node check all its bytes, and returns the sum of the generations."""
+        total = self.ask("a", "total")
+        assert [self.ask(name, "check", keys) for name in NAMES] == [total] * len(NAMES)
+        return total
+
+    def greatest(self, file, field):
+        return max(int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{node.pid}/{file}").read_text())[1]) for node in self.nodes.values())
+
+    def disk_bytes(self):
+        """Returns the size of the first node's directory, in which each file counts once."""
+        sizes = {}
+        for folder, _, names in os.walk(self.data / "a"):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    status = os.stat(f"{folder}/{name}")
+                    sizes[status.st_ino] = status.st_size
+        return sum(sizes.values())
+
+
+@pytest.fixture
+def shelves(processes, tmp_path):
+    return Shelves(processes, tmp_path)
+
+
+def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shelves, tmp_path, pytestconfig):
+    keys = pytestconfig.getoption("keys") or 5 * 10**9 // ROW
+    shelves.start()
+    for first, end in [(0, keys // 10), (keys // 10, keys)]:
+        shelves.ask("a", "add", first, end, ROW)
+        written = shelves.greatest("io", "wchar") / ((end - first) * ROW)
+        peak = shelves.greatest("status", "VmHWM") << 10
+        restart = statistics.median(shelves.restart() for _ in range(3))
+        print(f"{end * ROW // 10**6} MB: peak {peak // 10**6} MB, {written:.2f} bytes written for a byte, restart {restart:.2f} s")
+        assert peak < CONTAINER and written < 2.5
+
+    shelves.kill("c")
+    shutil.rmtree(shelves.data / "c")
+    join = shelves.start("c")
+    assert shelves.check(keys) == keys
+    assert shelves.greatest("status", "VmHWM") << 10 < CONTAINER
+
+    run_lockstep("log backup", shelves.data / "c", "--to", tmp_path / "backup", timeout=900)
+    shelves.kill()
+    shutil.rmtree(shelves.data)
+    began = time.monotonic()
+    shutil.copytree(tmp_path / "backup", shelves.data)
+    run("sync --file-system", shelves.data, timeout=900)
+    print(f"A join takes {join:.1f} s, and a plain copy {time.monotonic() - began:.1f} s.")
+    shutil.rmtree(shelves.data)
+    for name in NAMES:
+        run_lockstep("log restore", tmp_path / "backup", "--to", shelves.data / name, "--cluster", shelves.cluster, "--name", name, "--id", 7, timeout=900)
+    shelves.start()
+    assert shelves.check(keys) == keys
+
+
+def test_removed_rows_free_their_space_without_further_writes(shelves):
+    shelves.start()
+    shelves.ask("a", "add", 0, 20_000, ROW)
+    shelves.ask("a", "remove", 100, 20_000)
+    until(lambda: shelves.disk_bytes() < 40 << 20, "the space is free", seconds=120, interval=1)
+    assert shelves.check(20_000) == 100
+
+
+def cut_power(shelves, aim):
+    """Lets the file system forget all that was not synced, at once or when a new name with the part `aim` has appeared."""
+    known = set(os.listdir(shelves.data / "a"))
+    until(lambda: not aim or any(aim in name for name in set(os.listdir(shelves.data / "a")) - known), interval=0.0002)
+    time.sleep(random.choice([0, 0.001, 0.003]))
+    folder = os.open(shelves.data, os.O_RDONLY)
+    fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+    os.close(folder)
+    end_together(shelves.nodes.values())
+
+
+def renew_until_the_end(shelves, name, keys):
+    """Returns the last sum of generations with which a node has answered."""
+    answered = 0
+    with contextlib.suppress(ConnectionError):
+        while True:
+            answered = shelves.ask(name, "renew", random.choice([96, 96, 5000]), *random.sample(range(keys), 40))
+            if random.random() < 0.1:
+                shelves.ask(name, "snapshot")
+    return answered
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_power_cuts_lose_no_answered_update_and_repeat_none(shelves, tmp_path, pytestconfig):
+    keys = 3000
+    run("mkfs.ext4 -q", tmp_path / "image", "4G")
+    answered = 0
+    for turn in range((pytestconfig.getoption("rounds") or 100) + 1):
+        run("mount -o loop", tmp_path / "image", shelves.data)
+        shelves.start()
+        assert shelves.check(keys) >= answered
+        with ThreadPoolExecutor() as pool:
+            loads = [pool.submit(renew_until_the_end, shelves, name, keys) for name in NAMES]
+            time.sleep(random.uniform(0.05, 0.4))
+            # RocksDB makes its checkpoint in a folder "….tmp". The links come next, and then the manifest.
+            cut_power(shelves, [None, ".tmp", None, "database-"][turn % 4])
+        answered = max(answered, *(load.result() for load in loads))
+        shelves.kill()
+        run("umount", shelves.data)
+    assert answered > 0
+    # A damaged history would have been refilled from another node, and so would have gone unnoticed.
+    assert not any("a log is damaged" in (shelves.logs / f"{name}.log").read_text() for name in NAMES)
