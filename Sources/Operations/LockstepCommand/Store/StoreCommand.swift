@@ -182,7 +182,7 @@ struct StoreCommand: AsyncParsableCommand {
             throw ProgramFailure(
                 "\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
         }
-        OpenFiles.raiseLimit()
+        let openFilesMax = OpenFiles.raiseLimit()
         let configuration = try nodeConfiguration()
         let node = try await Node.join(configuration, logger: .ofCommand(configuration.name))
         guard configuration.role != .witness else { return try await node.run() }
@@ -194,7 +194,7 @@ struct StoreCommand: AsyncParsableCommand {
         let files = try await hostFiles(on: node)
         var settings = server
         settings.connectionsMax = min(
-            server.connectionsMax, Int(clamping: limit.rlim_max / 8 * (streams == nil ? 6 : 3)))
+            server.connectionsMax, openFilesMax / 8 * (streams == nil ? 6 : 3))
         // Each server hosts a group and then waits for its data, which must not delay the other server's group.
         let opening = Task { [settings] in try await RedisServer(serving: namespace, on: node, settings) }
         settings.listen = NodeAddress(bind, port: kafkaPort ?? 0)
