@@ -112,6 +112,30 @@ def test_a_command_that_would_copy_too_much_between_shards_is_refused():
         assert store.peak() < CONTAINER
 
 
+def test_a_read_that_waits_for_its_turn_to_copy_writes_nothing():
+    with LimitedStore("--shards=4") as store:
+        client = store.connect(0)
+        for key in "ab":
+            client("SADD", key, *range(10_000))
+
+        def written():
+            return int(re.search(r"^write_bytes: (\d+)", Path(f"/proc/{store.processes[0].pid}/io").read_text(), re.MULTILINE)[1])
+
+        before = written()
+        assert {client("SINTERCARD", 2, "a", "b") for _ in range(100)} == {10_000}
+        # An update would write a block of 4 KiB.
+        assert written() - before < 100 * 4096
+
+
+def test_many_copies_between_shards_take_turns():
+    with LimitedStore("--shards=4") as store, ThreadPoolExecutor(60) as pool:
+        client = store.connect(0)
+        for number in range(60):
+            client("RPUSH", f"from{number}", *[VALUE] * 300)
+        assert set(pool.map(lambda number: store.connect(number % 3)("RENAME", f"from{number}", f"to{number}"), range(60))) == {"OK"}
+        assert store.peak() < CONTAINER
+
+
 def test_many_consumers_of_large_records():
     record = VALUE * 800
     with LimitedStore() as store, ThreadPoolExecutor(40) as pool:

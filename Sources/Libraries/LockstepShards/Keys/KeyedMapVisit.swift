@@ -261,7 +261,7 @@ public struct KeyedMapVisit {
     }
 
     /// The bytes as which an element counts against ``SizeLimit/stopAbove(_:)``. Decoding an element takes much longer than copying it.
-    private static let bytesPerElement = 64
+    static let bytesPerElement = 64
 
     /// Throws for an entry beyond the ``sizeLimit``.
     @usableFromInline

@@ -48,7 +48,9 @@ struct OptimisticRead: Sendable {
         var copies: [ReadStep.Copy] = []
         for start in stride(from: 0, to: others.count, by: Self.copiesAtOnce) {
             let steps = others[start...].prefix(Self.copiesAtOnce).map { ($0, ReadStep(keys: $1, work: .copy(call))) }
-            for case .copy(let copy) in try await askAll(steps) { copies.append(copy) }
+            let answers = try await askAll(steps)
+            for case .outcome(let refusal) in answers { return refusal }
+            for case .copy(let copy) in answers { copies.append(copy) }
             guard copies.reduce(0, { $0 + $1.byteCount }) <= LoanLimit.usual.bytes else {
                 return EncodedOutcome(EncodedAnswer(failure: LoanLimit.usual.error))
             }

@@ -57,7 +57,7 @@ extension ShardUpdate {
         work.bytesLeft = limit.bytes
         work.sizeLimit = limit.ofEntry
         visitMaps(&work)
-        guard work.bytesLeft > 0 else { throw limit.error }
+        guard work.bytesLeft > 0 else { return .outcome(EncodedOutcome(EncodedAnswer(failure: limit.error))) }
         // The transaction that follows the conflicts meets the error again, and explains it.
         guard work.failure == nil, let entries = try? outgoing(work.copied) else { return Self.conflict }
         copy.entries = entries

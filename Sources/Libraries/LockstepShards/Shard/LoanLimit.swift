@@ -19,7 +19,7 @@ enum LoanLimit {
         case .memory:
             LockstepError(
                 .messageTooLarge,
-                "The call did not run, because its node has memory to copy only \(bytes) bytes between shards. Give its keys one hash tag, or add memory."
+                "The call did not run, because its node has memory to copy only \(bytes) bytes or \(bytes / KeyedMapVisit.bytesPerElement) elements between shards. Give its keys one hash tag, or add memory."
             )
         }
     }

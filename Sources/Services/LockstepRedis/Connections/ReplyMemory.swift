@@ -13,6 +13,8 @@ final class ReplyMemory {
     private static let remoteCopies = 8
     /// The number of queries at once that the limit of their first attempts allows for.
     private static let concurrentQueries = 64
+    /// The number of large copies between shards that are allowed for. The copies of each node pass through the other nodes too.
+    private static let concurrentLoans = 3
     private static let pollInterval = TimeAmount.milliseconds(5)
     /// The time for which a client may read nothing of its replies while other reads wait for their memory.
     private static let stallMax = TimeAmount.seconds(2)
@@ -58,6 +60,15 @@ final class ReplyMemory {
 
     /// The most bytes of a query's reply without ``beginLargeQuery(for:above:until:)``.
     var concurrentBytesMax: Int? { localBytesMax.map { max(Self.smallBytes, $0 / Self.concurrentQueries) } }
+
+    /// Returns the most bytes that a request may copy between some shards now; nil without a memory limit.
+    ///
+    /// - Parameter hasTurn: True after ``beginLargeQuery(for:above:until:)``.
+    func loanBytesMax(among shards: Int, hasTurn: Bool) -> Int? {
+        remoteBytesMax(fromEachOf: max(shards, Self.concurrentLoans)).map {
+            hasTurn ? $0 : max(Self.smallBytes, $0 / Self.concurrentQueries)
+        }
+    }
 
     /// True if ``localBytesMax`` will rise when the clients have read their replies.
     var isWorthWaiting: Bool { unsentBytes > Self.negligibleBytes }

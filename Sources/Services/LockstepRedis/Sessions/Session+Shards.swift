@@ -101,11 +101,15 @@ extension Session {
         let shards = server.dispatcher.shards(on: route)
         let takesTurns = !asUpdate && shards.count == 1
         request.limitReads(to: takesTurns ? memory.concurrentBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
+        let deadline = start + ReplyMemory.waitMax
+        if case .keys = route, !takesTurns {
+            return try await borrowingWithinMemory(request, among: shards.count, until: deadline, send: send)
+        }
         var response = try await send(request)
+        guard takesTurns, response.hasLackedMemory == true else { return response }
         // A query can be repeated, so a long reply waits until it has the memory to itself.
         let isLocal = shards.allSatisfy(server.dispatcher.hasReplica)
-        let deadline = start + ReplyMemory.waitMax
-        var mayWait = takesTurns
+        var mayWait = true
         while mayWait, response.hasLackedMemory == true,
             await memory.beginLargeQuery(for: connection, above: request.readBytesMax ?? 0, until: deadline)
         {
@@ -115,6 +119,25 @@ extension Session {
             response = try await send(request)
         }
         return response
+    }
+
+    /// Sends a request that may copy values between shards. Requests with large values take turns.
+    private func borrowingWithinMemory(
+        _ request: Request, among shards: Int, until deadline: NIODeadline,
+        send: @RedisLoop (Request) async throws -> Response
+    ) async throws -> Response {
+        let memory = server.replyMemory
+        var request = request
+        request.loanBytesMax = memory.loanBytesMax(among: shards, hasTurn: false)
+        do {
+            return try await send(request)
+        } catch let error as LockstepError where error.code == .messageTooLarge {
+            // The request has not run.
+            guard await memory.beginLargeQuery(for: connection, above: 0, until: deadline) else { throw error }
+            defer { memory.endLargeQuery() }
+            request.loanBytesMax = memory.loanBytesMax(among: shards, hasTurn: true)
+            return try await send(request)
+        }
     }
 
     private func send(

@@ -18,8 +18,10 @@ package struct Request: Codable, Sendable {
     package var publisher: Publisher?
     /// The number of times that the shards have sent the request back although it has named its keys.
     package var conflicts: Int?
-    /// The most bytes of a read's reply, or of borrowed values, for which the client's node has memory; nil for ``Reply/bytesMax``.
+    /// The most bytes of a read's reply for which the client's node has memory; nil for ``Reply/bytesMax``.
     package var readBytesMax: Int?
+    /// The most bytes that the request may copy between shards; nil for the usual limit.
+    package var loanBytesMax: Int?
     /// True if growth is refused because of a disk, and not because of the memory limit.
     var lacksDisk: Bool?
 

@@ -365,7 +365,7 @@ extension StoreShard: CallSplitter {
 
     func loanBytesMax(of call: inout Delivery) throws -> Int? {
         guard Self.methodNames[call.method]?.hasSuffix("with:)") == true else { return nil }
-        return try (call.argument() as [Request]).first?.readBytesMax
+        return try (call.argument() as [Request]).first?.loanBytesMax
     }
 
     func prepare(_ parts: SlotBytes, header: [UInt8]) throws -> SlotBytes {
