@@ -5,7 +5,8 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
     /// The name that the database has given the file.
     package let name: String
     package fileprivate(set) var bytes = 0
-    fileprivate var checksum: UInt64 = 0
+    /// The CRC32C of the file.
+    package fileprivate(set) var checksum: UInt64 = 0
 
     /// True for the large files, whose damage the database notices when it reads them. It may not notice damage in its other files.
     package var hasRows: Bool { name.hasSuffix(".sst") || name.hasSuffix(".blob") }

@@ -69,6 +69,23 @@ package struct LocalDisk: Disk {
         try attempt("sync", path) { fsync(directory.descriptor) }
     }
 
+    /// The beginning of the name of a folder that no start needs.
+    package static let scratchPrefix = "scratch-"
+
+    /// Removes this directory and the files in it.
+    package func removeAll() throws(LogError) {
+        for name in try list() { try remove(name) }
+        try attempt("remove", path) { rmdir(path) }
+    }
+
+    /// Removes the scratch folders of former nodes from a directory that this node has locked.
+    package func removeScratchFolders() throws(LogError) {
+        for name in try list() where name.hasPrefix(Self.scratchPrefix) {
+            // A former node of this process may be removing the same folder.
+            try? LocalDisk("\(path)/\(name)").removeAll()
+        }
+    }
+
     /// Makes a hard link to a file.
     package func link(_ name: String, to target: String) throws(LogError) {
         try attempt("make a hard link to", "\(path)/\(name)") { Glibc.link("\(path)/\(name)", target) }

@@ -11,13 +11,12 @@ private struct Property<Key: StoredKey, Value: Codable & Sendable>: RowsOwner {
 
     var form: RowForm { .of(StoredMap<Key, Value>.self) }
     var databaseType: any StateDatabase.Type { MapDatabase.self }
-    var countInMemory: Int? { box.rows.withLock { $0.writeSum == nil ? $0.changes.count : nil } }
+    var countInMemory: Int? { box.rows.withLock { $0.writeSums == nil ? $0.changes.count : nil } }
 
     func captured() -> any StoredCollection { Property(box: RowsBox(box.value)) }
 
-    // Two releases with different types write different bytes, so the audit compares only equal forms.
     func hash(into hasher: inout StateHasher, named name: String) {
-        hasher.combine(box.value.digest, named: name, fields: form.fingerprint)
+        box.value.hash(into: &hasher, named: name, form: form)
     }
 
     func forEachEntry(_ body: (() throws -> EntryWriter) throws -> Void) throws {
@@ -81,18 +80,17 @@ extension StateReader {
         } reference: { bytes in
             guard let database else { throw WireError.malformed(offset: 0, reason: "the rows are in a data directory") }
             let reference: MapCheckpoint.Reference = try WireReader.value(in: bytes)
-            let form = RowForm.of(StoredMap<Key, Value>.self)
-            let formerForms = reference.forms.filter { $0 != form }
-            try formerForms.forEach(form.checkReads)
-            map = StoredMap(
-                Rows(try reference.table.map(database.table), formerForms: formerForms, writeSum: reference.writeSum))
+            map = StoredMap(try reference.rows(in: database, as: .of(StoredMap<Key, Value>.self)))
         }
         var rows = (isPresent ? map : current).box.value
-        if database != nil { rows.endEntry(beginsView: false) }
+        if database != nil, rows.writeSums == nil { rows.writeSums = WriteSums(isWhole: false) }
         return StoredMap(rows)
     }
 
-    /// Refuses a constant.
-    @available(*, unavailable, message: "a 'StoredMap' must be a 'var'")
-    public func check<Key, Value>(_ current: StoredMap<Key, Value>, named name: String) throws {}
+    /// Refuses a constant. An unavailable overload would lose to the generic overload.
+    @_documentation(visibility: internal)
+    @available(*, deprecated, message: "a 'StoredMap' must be a 'var'")
+    public func check<Key, Value>(_ current: StoredMap<Key, Value>, named name: String) throws {
+        throw LockstepError(.unsupported, "The stored map \"\(name)\" is a constant. Declare it with `var`.")
+    }
 }

@@ -3,9 +3,10 @@ import LockstepLog
 import LockstepStorage
 import LockstepTesting
 
-/// Returns a text of a size that depends only on a key. Every eighth text is large enough for a blob file.
+/// Returns a text that depends only on a key, and cannot be compressed. Every eighth text is large enough for a blob file.
 func text(for key: Int) -> String {
-    String(repeating: "\(key % 10)", count: key.isMultiple(of: 8) ? 8000 : 50) + "\(key)"
+    let words: UInt64 = key.isMultiple(of: 8) ? 300 : 2
+    return (0..<words).map { String(StableHash.mix(UInt64(key) << 32, $0)) }.joined()
 }
 
 @Replicated
@@ -29,6 +30,12 @@ distributed actor Archive {
 
 extension TestCluster {
     func directory(of name: String) throws -> String { try self[name].configuration.dataDirectory ?? "" }
+}
+
+func flipBit(in file: URL) throws {
+    var bytes = try Data(contentsOf: file)
+    bytes[100] ^= 1
+    try bytes.write(to: file)
 }
 
 func history(in directory: String) throws -> GroupHistory {

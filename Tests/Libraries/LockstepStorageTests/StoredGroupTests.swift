@@ -3,7 +3,19 @@ import LockstepLog
 import LockstepProcesses
 import LockstepStorage
 import LockstepTesting
+import Synchronization
 import Testing
+
+/// A value outside the actor, on which an update wrongly depends.
+private let ink = Atomic(0)
+
+@Replicated
+distributed actor Stamps {
+    private var stamps = StoredMap<Int, Int>()
+
+    distributed func stamp() { stamps[0] = ink.load(ordering: .relaxed) }
+    distributed func pass() {}
+}
 
 @Suite("Groups with stored maps", .timeLimit(.minutes(2)))
 struct StoredGroupTests {
@@ -66,11 +78,7 @@ struct StoredGroupTests {
                 try await archive["a"].add(start..<start + 300)
                 try await archive["c"].group.takeSnapshot()
             }
-            for file in try databaseFiles(named: part, in: cluster.directory(of: "c")) {
-                var bytes = try Data(contentsOf: file)
-                bytes[100] ^= 1
-                try bytes.write(to: file)
-            }
+            try databaseFiles(named: part, in: cluster.directory(of: "c")).forEach(flipBit)
             if part != "MANIFEST" {
                 let node = try cluster["c"]
                 await #expect(throws: LockstepError.self) { try await archive["c"].has(exactly: 0..<600) }
@@ -80,6 +88,36 @@ struct StoredGroupTests {
             try await cluster.crash(["c"])
             try await cluster.start(["c"])
             #expect(try await archive["c"].has(exactly: 0..<600))
+        }
+    }
+
+    @Test("The audit notices a replica that has come to differ in its replay")
+    func audit() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            var options = GroupOptions(durability: .everyMember)
+            options.auditInterval = 1
+            options.onDivergence = .report
+            let stamps = try await cluster.host("stamps", options: options) { Stamps(actorSystem: $0) }
+            try await stamps["c"].stamp()
+            for name in cluster.names { try await stamps[name].pass() }
+            #expect(try await stamps["a"].group.status().divergence == nil)
+            try await cluster.crash(["c"])
+            ink.store(1, ordering: .relaxed)
+            try await cluster.start(["c"])
+            while try await stamps["a"].group.status().divergence?.properties != ["stamps"] {
+                try await stamps["a"].pass()
+            }
+        }
+    }
+
+    @Test("A start removes the scratch folders of a killed process, also if it hosts no stored map")
+    func leftovers() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let folder = LocalDisk(try cluster.directory(of: "a") + "/scratch-1")
+            _ = try folder.lock()
+            _ = try folder.open("1.sst", forWriting: true, isDirect: false)
+            try await cluster.restart()
+            #expect(!FileManager.default.fileExists(atPath: folder.path))
         }
     }
 

@@ -23,16 +23,28 @@ private final class Bench {
         }
     }
 
-    func endUpdate() { database.endEntry(of: properties, beginsView: false) }
+    func endUpdate() { database.endEntry(of: properties, viewIndex: nil) }
 
-    /// Returns the size of a checkpoint.
-    @discardableResult
-    func checkpoint() throws -> Int {
+    func beginCheckpoint() -> any DatabaseCheckpoint {
         endUpdate()
-        let checkpoint = database.beginCheckpoint(of: properties)
+        return database.beginCheckpoint(of: properties)
+    }
+
+    /// Returns the sizes of a checkpoint's files.
+    @discardableResult
+    func checkpoint() throws -> [Int] {
+        let checkpoint = beginCheckpoint()
         defer { withExtendedLifetime(checkpoint) {} }
-        guard let files = try checkpoint.waitForFolder() else { return 0 }
-        return try files.list().reduce(0) { try $0 + files.open($1, forWriting: false, isDirect: false).size() }
+        guard let files = try checkpoint.waitForFolder() else { return [] }
+        return try files.list().map { try files.open($0, forWriting: false, isDirect: false).size() }
+    }
+}
+
+extension StoredMap {
+    fileprivate var auditHash: UInt64 {
+        var hasher = StateHasher()
+        hasher.combine(self, named: "map")
+        return hasher.finalize()
     }
 }
 
@@ -83,7 +95,7 @@ struct StoredMapTests {
             try #require(map[range].elementsEqual(model[range], by: ==))
             try #require(map[..<key].reversed().elementsEqual(model[..<key].reversed(), by: ==))
             try #require(map[key..<key].isEmpty && map.last?.key == model.last?.key)
-            try #require(replicas[0].maps[place].box.value.digest == replicas[1].maps[place].box.value.digest)
+            try #require(replicas[0].maps[place].auditHash == replicas[1].maps[place].auditHash)
         }
     }
 
@@ -115,21 +127,51 @@ struct StoredMapTests {
         let digests = try [["a", "b"], ["c", "b"], ["b", "a"]].map { values in
             let bench = try Bench()
             for value in values { bench.maps[0][0] = value }
-            return bench.maps[0].box.value.digest
+            return bench.maps[0].auditHash
         }
         #expect(digests[0] == digests[1] && digests[0] != digests[2])
     }
 
-    @Test("Removed rows leave the files, also if a row of each blob file stays", arguments: [false, true])
-    func compaction(removesAll: Bool) throws {
+    @Test(
+        "Removed and replaced rows leave the files, also if a row of each blob file stays",
+        arguments: [(true, nil), (false, nil), (false, "")])
+    func compaction(removesAll: Bool, replacement: String?) throws {
         let bench = try Bench()
         for key in 0..<2000 { bench.maps[0][key] = text(for: key) }
-        let full = try bench.checkpoint()
-        if removesAll { bench.maps[0].removeAll() } else { for key in 1..<2000 { bench.maps[0][key] = nil } }
+        let full = try bench.checkpoint().reduce(0, +)
+        if removesAll { bench.maps[0].removeAll() } else { for key in 1..<2000 { bench.maps[0][key] = replacement } }
         try bench.checkpoint()
         #expect(try bench.database.compact(isDiskTight: false, freeBytes: .max))
-        #expect(try bench.checkpoint() < full / 50)
+        #expect(try bench.checkpoint().reduce(0, +) < full / 50)
         #expect(try !bench.database.compact(isDiskTight: true, freeBytes: .max))
+    }
+
+    @Test("The small files of many checkpoints are merged")
+    func smallFiles() throws {
+        let bench = try Bench()
+        for key in 0..<40 {
+            bench.maps[0][key] = text(for: 0)
+            try bench.checkpoint()
+        }
+        #expect(try bench.database.compact(isDiskTight: false, freeBytes: .max))
+        #expect(try bench.checkpoint().count < 10)
+    }
+
+    @Test("A file that is damaged before a snapshot has its checksum is refused", arguments: [".sst", ".blob"])
+    func earlyDamage(suffix: String) throws {
+        let bench = try Bench()
+        bench.maps[0][0] = text(for: 0)
+        let checkpoint = bench.beginCheckpoint()
+        let folder = try #require(try checkpoint.waitForFolder())
+        let name = try #require(try folder.list().first { $0.hasSuffix(suffix) })
+        let empty = Manifest(owner: LogOwner(cluster: "c", node: "a"), identity: 1)
+        let store = try LogStore.open(LocalDisk(bench.folder.path), .create(empty))
+        func link() throws {
+            try checkpoint.verify([DatabaseFile.Writer(linking: name, in: folder, into: store).result])
+        }
+        try link()
+        try flipBit(in: URL(fileURLWithPath: "\(folder.path)/\(name)"))
+        #expect(throws: LogError.self) { try link() }
     }
 
     @Test("Keys come back in their order")

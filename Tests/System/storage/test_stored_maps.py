@@ -6,6 +6,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import statistics
 import struct
 import time
@@ -15,8 +16,9 @@ from pathlib import Path
 
 import pytest
 
+from harness.ports import free_ports
 from harness.processes import end_together, run, run_lockstep
-from harness.programs import built
+from harness.programs import LOCKSTEP, built
 from harness.waiting import until
 
 NAMES = "abc"
@@ -37,6 +39,7 @@ class Shelves:
         self.data.mkdir()
         self.cluster = f"shelf-{uuid.uuid4().hex[:12]}"
         self.settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5)}
+        self.addresses = {}
         self.nodes = {}
 
     def start(self, names=NAMES):
@@ -44,6 +47,8 @@ class Shelves:
         began = time.monotonic()
         for name in names:
             own = {"LOCKSTEP_NAME": name, "LOCKSTEP_DATA_DIRECTORY": str(self.data / name), "MALLOC_ARENA_MAX": "4"}
+            if self.addresses:
+                own["LOCKSTEP_LISTEN"] = self.addresses[name]
             with open(self.logs / f"{name}.log", "a") as log:
                 self.nodes[name] = self.processes.start([built("lockstep-shelf")], self.settings | own, stderr=log)
         for name in names:
@@ -131,6 +136,53 @@ def test_removed_rows_free_their_space_without_further_writes(shelves):
     shelves.ask("a", "remove", 100, 20_000)
     until(lambda: shelves.disk_bytes() < 40 << 20, "the space is free", seconds=120, interval=1)
     assert shelves.check(20_000) == 100
+
+
+def test_a_node_ends_cleanly_while_it_closes_its_database(shelves):
+    for turn in range(10):
+        shelves.start()
+        shelves.ask("a", "add", 500 * turn, 500 * (turn + 1), ROW)
+        end_together(shelves.nodes.values(), by=signal.SIGTERM)
+        assert [node.returncode for node in shelves.nodes.values()] == [0, 0, 0]
+
+
+def test_a_promoted_mirror_has_all_rows(shelves, processes, tmp_path):
+    shelves.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3))}
+    seeds = ",".join(shelves.addresses.values())
+    common = {"LOCKSTEP_CLUSTER": shelves.cluster, "LOCKSTEP_SEEDS": seeds, "LOCKSTEP_SECURITY": "plaintext"}
+    shelves.settings |= common | {"LOCKSTEP_FABRIC": "tcp", "LOCKSTEP_MIRROR": "no-fence"}
+    shelves.start()
+    shelves.ask("a", "add", 0, 2000, ROW)
+    for name in NAMES:
+        shelves.ask(name, "snapshot")
+    mirror = tmp_path / "mirror"
+    follower = processes.start([LOCKSTEP, "mirror", "run", "--from", seeds, "--to", mirror], common, tmp_path / "mirror.log")
+    until(lambda: list(mirror.glob("database-*")) and list(mirror.glob("snapshot-*")), "the mirror has the files")
+    shelves.ask("a", "add", 2000, 3000, ROW)
+    run_lockstep("mirror promote", mirror, "--name", "a", settings=common)
+    follower.wait(60)
+    shelves.kill()
+    shutil.rmtree(shelves.data)
+    shutil.copytree(mirror, shelves.data / "a")
+    for name in "bc":
+        run_lockstep("log prepare", mirror, "--name", name, "--to", shelves.data / name)
+    shelves.start()
+    assert shelves.check(3000) == 3000
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_short_updates_of_large_rows_are_refused_before_the_disk_is_full(shelves):
+    del shelves.settings["LOCKSTEP_MEMORY_LIMIT_BYTES"]
+    for name in NAMES:
+        run("mount --mkdir -t tmpfs -o size=250m tmpfs", shelves.data / name)
+    shelves.start()
+    with pytest.raises(ConnectionError, match="disk"):
+        for first in range(0, 20_000, 20):
+            shelves.ask("a", "renew", ROW, *range(first, first + 20))
+    assert [node.poll() for node in shelves.nodes.values()] == [None, None, None]
+    shelves.restart()
+    assert shelves.check(20_000) == first
 
 
 def cut_power(shelves, aim):

@@ -9,8 +9,17 @@ final class MapCheckpoint: DatabaseCheckpoint {
     struct Reference: Codable, Sendable {
         /// Nil for a map that has had no entry.
         let table: UInt64?
-        let forms: [RowForm]
-        let writeSum: UInt64?
+        let form: RowForm
+        let formerForms: [RowForm]
+        let writeSums: WriteSums?
+
+        /// Returns the rows for a release with a form. Throws if that release cannot read them.
+        func rows(in database: MapDatabase, as present: RowForm) throws -> Rows {
+            let others = table == nil ? [] : (formerForms + [form]).filter { $0 != present }
+            try others.forEach(present.checkReads)
+            return Rows(
+                try table.map(database.table), formerForms: others, writeSums: form == present ? writeSums : nil)
+        }
     }
 
     let database: any StateDatabase
@@ -39,6 +48,16 @@ final class MapCheckpoint: DatabaseCheckpoint {
             preconditionFailure("a checkpoint must have all maps of its actor")
         }
         try writer.write(WireWriter.bytes(of: reference.get()))
+    }
+
+    func verify(_ files: [DatabaseFile]) throws {
+        guard let folder = try waitForFolder() else { return }
+        let written = try RocksManifest(in: folder).checksums
+        for file in files where file.hasRows && !written.contains(file.checksum) {
+            throw LogError.damaged(
+                "\(folder.path)/\(file.name)",
+                "it has changed since it was written. Check the disk, and start the node again")
+        }
     }
 
     func waitForFolder() throws -> LocalDisk? {

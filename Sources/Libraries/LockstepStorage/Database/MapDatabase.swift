@@ -28,7 +28,6 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     init(_ site: DatabaseSite) throws {
         self.site = site
         memory = StorageMemory(totalBytes: site.memoryBytes)
-        if site.isWritable { try ScratchFolder.removeLeftovers(in: site.directory) }
         if !site.files.isEmpty { _ = try reportingFailure(openWriter) }
     }
 
@@ -59,19 +58,16 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     func beginUpdates() { recentReads.store(0, ordering: .relaxed) }
 
-    func endEntry(of maps: [StoredProperty], beginsView: Bool) {
+    func endEntry(of maps: [StoredProperty], viewIndex: UInt64?) {
         var bytes = 0
         for map in maps {
             map.owner.box.rows.withLock { rows in
-                rows.endEntry(beginsView: beginsView)
+                rows.endEntry(viewIndex: viewIndex)
                 bytes += rows.changedBytes
             }
         }
         let isDue = bytes >= Self.changedBytesMax && checkpointProgress.wait(timeout: .now()) == .success
-        if isDue || bytes >= memory.bufferBytes {
-            writeOrAbandon(maps)
-            replay.bytes += bytes
-        }
+        if isDue || bytes >= memory.bufferBytes { writeOrAbandon(maps) }
         replay.reads += recentReads.exchange(0, ordering: .relaxed)
         if replay.reads > Self.replayReadsMax || replay.bytes > Self.replayBytesMax { site.requestSnapshot() }
     }
@@ -79,8 +75,9 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     func beginCheckpoint(of maps: [StoredProperty]) -> any DatabaseCheckpoint {
         var references: [String: Result<MapCheckpoint.Reference, any Error>] = [:]
         for (map, rows) in zip(maps, writeOrAbandon(maps)) {
-            let forms = rows.table == nil ? [] : rows.formerForms + [map.owner.form]
-            let reference = MapCheckpoint.Reference(table: rows.table?.id.number, forms: forms, writeSum: rows.writeSum)
+            let reference = MapCheckpoint.Reference(
+                table: rows.table?.id.number, form: map.owner.form, formerForms: rows.formerForms,
+                writeSums: rows.writeSums)
             references[map.name] = rows.unstorableError.map { .failure($0) } ?? .success(reference)
         }
         replay = (0, 0)
@@ -99,6 +96,7 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
         for name in try files.list() where name.hasPrefix("OPTIONS") || name.hasSuffix(".log") {
             try files.remove(name)
         }
+        try compactor.load()?.note(files: files.list())
         try compactor.load()?.adjustCollection()
         return folder
     }
@@ -113,6 +111,7 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     private func write(_ boxes: [RowsBox], dropsOthers: Bool) throws -> [Rows] {
         var all = boxes.map(\.value)
         guard writer != nil || all.contains(where: \.needsTable) else { return all }
+        replay.bytes += all.reduce(0) { $0 + $1.changedBytes }
         checkpointProgress.wait()
         let writer = try openWriter()
         var tables: [ObjectIdentifier: Table.ID] = [:]

@@ -1,13 +1,17 @@
 import Lockstep
+import LockstepLog
 
 /// Writes the changes of maps into their tables. One thread uses it at a time.
 final class TableWriter {
     /// The key of the row that lists the numbers of all tables, so that the table of a removed property is found and dropped.
     private static let listKey = Table.ID(number: 0).prefix
     private static let batchBytes = 128 << 10
+    /// A scan passes each tombstone, and only a compaction of files drops tombstones.
+    private static let memtableRemovalsMax = 16_384
 
     let database: RocksDatabase
     let compactor: Compactor
+    private let site: DatabaseSite
     private let memory: StorageMemory
     private let batch = RocksBatch()
     /// The present revision of each table, by its number.
@@ -16,7 +20,8 @@ final class TableWriter {
 
     init(_ site: DatabaseSite, _ memory: StorageMemory) throws {
         database = try RocksDatabase(in: ScratchFolder(for: site), isNew: site.files.isEmpty)
-        compactor = Compactor(database)
+        compactor = Compactor(database, isNew: site.files.isEmpty)
+        self.site = site
         self.memory = memory
         listed = try RocksSnapshot(of: database).value(for: Self.listKey).map { try WireReader.value(in: $0) } ?? []
         for number in listed { revisions[number] = 0 }
@@ -74,6 +79,10 @@ final class TableWriter {
 
     private func flush() throws {
         try batch.write(to: database)
-        if database[.memtableBytes] >= memory.bufferBytes { try database.beginFlush() }
+        let freeBytes = site.isWritable ? site.directory.space?.freeBytes : nil
+        let isFull = database[.memtableBytes] >= memory.memtableBytes(onDiskWithFree: freeBytes)
+        guard isFull || database[.memtableRemovals] >= Self.memtableRemovalsMax else { return }
+        try database.beginFlush()
+        site.noteGrowth()
     }
 }

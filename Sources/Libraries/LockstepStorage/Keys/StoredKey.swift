@@ -3,7 +3,7 @@ import Lockstep
 
 /// A key of a ``StoredMap``. The map sorts and compares keys by their bytes.
 ///
-/// Integers, `Bool`, `String`, `[UInt8]`, `UUID`, `Timestamp` and ``KeyPair`` conform. A `RawRepresentable` type of such a value only has to
+/// Integers, `Bool`, `String`, `[UInt8]`, `Data`, `UUID`, `Timestamp` and ``KeyPair`` conform. A `RawRepresentable` type of such a value only has to
 /// declare the conformance:
 ///
 /// ```swift
@@ -109,6 +109,20 @@ extension String: StoredKey {
     public init?(storedKey bytes: inout ArraySlice<UInt8>) {
         guard let text = [UInt8](storedKey: &bytes) else { return nil }
         self.init(decoding: text, as: UTF8.self)
+    }
+}
+
+extension Data: StoredKey {
+    /// The form of an array of bytes.
+    public static var storedKeyForm: String { [UInt8].storedKeyForm }
+
+    /// Appends the bytes.
+    public func appendStoredKey(to bytes: inout [UInt8]) { Array(self).appendStoredKey(to: &bytes) }
+
+    /// Reads the bytes.
+    public init?(storedKey bytes: inout ArraySlice<UInt8>) {
+        guard let own = [UInt8](storedKey: &bytes) else { return nil }
+        self.init(own)
     }
 }
 

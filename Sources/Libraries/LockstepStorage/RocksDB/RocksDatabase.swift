@@ -12,6 +12,7 @@ final class RocksDatabase: @unchecked Sendable {
         case tableBytes = "rocksdb.live-sst-files-size"
         case blobBytes = "rocksdb.live-blob-file-size"
         case blobGarbageBytes = "rocksdb.live-blob-file-garbage-size"
+        case memtableRemovals = "rocksdb.num-deletes-active-mem-table"
         case memtableBytes = "rocksdb.cur-size-active-mem-table"
     }
 
@@ -22,7 +23,7 @@ final class RocksDatabase: @unchecked Sendable {
         // With these two, the files open in RocksDB 7 and 11.
         "compression=kLZ4Compression", "block_based_table_factory={format_version=5;\(indexOptions)}",
         // Compactions do not rewrite large values.
-        "enable_blob_files=true", "min_blob_size=4096", "blob_file_size=64M",
+        "enable_blob_files=true", "min_blob_size=4096", "blob_file_size=64M", "blob_compression_type=kLZ4Compression",
         "blob_garbage_collection_force_threshold=0.5",
         "level_compaction_dynamic_level_bytes=true", "max_bytes_for_level_base=64M", "target_file_size_base=32M",
         // A small database takes little memory and disk space.
@@ -34,6 +35,8 @@ final class RocksDatabase: @unchecked Sendable {
         "avoid_flush_during_shutdown=true",
         // The commits of the log wait behind one long flush.
         "bytes_per_sync=1M",
+        // See `RocksManifest`.
+        "file_checksum_gen_factory=FileChecksumGenCrc32cFactory",
     ]
 
     /// Indices and filters grow with the data, so they are read in parts, through the cache.
@@ -41,7 +44,7 @@ final class RocksDatabase: @unchecked Sendable {
         "filter_policy=bloomfilter:10:false;cache_index_and_filter_blocks=true;index_type=kTwoLevelIndexSearch;partition_filters=true"
 
     let handle: OpaquePointer?
-    let folder: ScratchFolder
+    private let folder: ScratchFolder
 
     static func limitCache(toBytes bytes: Int) { rocksdb_cache_set_capacity(cache, bytes) }
 
@@ -58,13 +61,16 @@ final class RocksDatabase: @unchecked Sendable {
         rocksdb_options_set_block_based_table_factory(defaults, table)
         let text = (Self.options + ["create_if_missing=\(isNew)"]).joined(separator: ";")
         try Self.attempt(in: folder) { rocksdb_get_options_from_string(defaults, text, options, $0) }
+        rocksdb_options_set_blob_cache(options, Self.cache)
         // A scan passes each tombstone, so a file with a dense run of them is compacted at once.
         rocksdb_options_add_compact_on_deletion_collector_factory(options, 8192, 6144)
-        handle = try Self.attempt(in: folder) { rocksdb_open(options, folder.path, $0) }
+        handle = try Self.attempt(in: folder) { status in
+            OpenDatabases.open { rocksdb_open(options, folder.path, status) }
+        }
         self.folder = folder
     }
 
-    deinit { rocksdb_close(handle) }
+    deinit { OpenDatabases.close(handle) }
 
     subscript(property: Property) -> Int {
         var value: UInt64 = 0
@@ -105,6 +111,7 @@ final class RocksDatabase: @unchecked Sendable {
         rocksdb_compactoptions_set_bottommost_level_compaction(options, forceOptimized)
         rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0)
         rocksdb_compact_range_opt(handle, options, nil, 0, nil, 0)
+        OpenDatabases.blockIfExiting()
     }
 
     // MARK: - Errors
@@ -118,6 +125,7 @@ final class RocksDatabase: @unchecked Sendable {
         var status: UnsafeMutablePointer<CChar>?
         let value = call(&status)
         guard let status else { return value }
+        OpenDatabases.blockIfExiting()
         defer { rocksdb_free(status) }
         let text = String(cString: status)
         // The C interface has only the text of an error.

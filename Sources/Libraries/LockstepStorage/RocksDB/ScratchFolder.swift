@@ -3,15 +3,12 @@ import Glibc
 import Lockstep
 import LockstepLog
 
-/// A folder that no start needs. It is removed with this object, or by the next process.
+/// A folder that no start needs. It is removed with this object, or by the next start.
 final class ScratchFolder: Sendable {
-    private static let prefix = "scratch-"
-    private static let ownPrefix = "\(prefix)\(String(randomNumber(), radix: 16))-"
-
     let path: String
 
     /// Chooses a new name, and creates nothing yet.
-    init(in parent: String) { path = "\(parent)/\(Self.ownPrefix)\(String(randomNumber(), radix: 16))" }
+    init(in parent: String) { path = "\(parent)/\(LocalDisk.scratchPrefix)\(String(randomNumber(), radix: 16))" }
 
     /// Creates a folder with the files of a site, under the names that their database has given them.
     convenience init(for site: DatabaseSite) throws {
@@ -34,14 +31,6 @@ final class ScratchFolder: Sendable {
         }
     }
 
-    // The next process removes a folder that stays.
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
-    /// Removes the folders of former processes from a data directory that this process has locked.
-    static func removeLeftovers(in directory: LocalDisk) throws {
-        for name in try directory.list() where name.hasPrefix(prefix) && !name.hasPrefix(ownPrefix) {
-            // Another group may be removing the same folder.
-            try? FileManager.default.removeItem(atPath: "\(directory.path)/\(name)")
-        }
-    }
+    // The next start removes a folder that stays.
+    deinit { try? LocalDisk(path).removeAll() }
 }

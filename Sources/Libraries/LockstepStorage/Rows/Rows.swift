@@ -31,21 +31,27 @@ struct Rows: Sendable {
     private(set) var changedBytes = 0
     /// The types with which earlier releases have written rows of the table.
     private(set) var formerForms: [RowForm] = []
-    /// The sum of the hashes of all writes in this view; nil unless the map is a property of a durable actor.
-    private(set) var writeSum: UInt64?
+    /// Nil unless the map is a property of a durable actor.
+    var writeSums: WriteSums?
     /// A number that is new in each update.
     private var update: UInt64 = 0
 
     init() {}
 
-    init(_ table: Table?, formerForms: [RowForm], writeSum: UInt64?) {
+    init(_ table: Table?, formerForms: [RowForm], writeSums: WriteSums?) {
         self.table = table
         self.formerForms = formerForms
-        self.writeSum = writeSum
+        self.writeSums = writeSums
     }
 
-    /// The hash for the audit. A hash of the rows on disk would need a read for each write.
-    var digest: UInt64 { writeSum ?? changes.digest }
+    /// Adds the hashes for the audit. Releases with different types write different bytes, so only those of one form are compared.
+    func hash(into hasher: inout StateHasher, named name: String, form: RowForm) {
+        guard let writeSums else { return hasher.combine(changes.digest, named: name, fields: form.fingerprint) }
+        if writeSums.isWhole { hasher.combine(writeSums.present, named: name, fields: form.fingerprint) }
+        for view in writeSums.ended {
+            hasher.combine(view.sum, named: name, fields: "\(form.fingerprint) \(view.index)")
+        }
+    }
 
     /// The error of a value that cannot be stored; nil if there is none.
     var unstorableError: (any Error)? {
@@ -60,13 +66,13 @@ struct Rows: Sendable {
 
     /// Sets or removes the value of a key, and reads nothing from the disk.
     mutating func set(_ value: Value?, for key: RowKey, hash: UInt64) {
-        let needsChange = value != nil || writeSum != nil
+        let needsChange = value != nil || writeSums != nil
         let change = needsChange ? Change(value: value, hash: hash, update: update) : nil
         let former = exchange(&changes[key], with: change)
         changedBytes += Self.bytes(of: change, key) - Self.bytes(of: former, key)
         // Only an update's last write of a key counts, because a loop over `anyOrder` has other values in between.
-        if let former, former.update == update { writeSum? &-= former.hash }
-        writeSum? &+= hash
+        if let former, former.update == update { writeSums?.present &-= former.hash }
+        writeSums?.present &+= hash
     }
 
     private static func bytes(of change: Change?, _ key: RowKey) -> Int {
@@ -79,9 +85,10 @@ struct Rows: Sendable {
     }
 
     /// Ends an entry of a durable group's log.
-    mutating func endEntry(beginsView: Bool) {
+    mutating func endEntry(viewIndex: UInt64?) {
         update += 1
-        writeSum = beginsView ? 0 : digest
+        if writeSums == nil { writeSums = WriteSums(present: changes.digest) }
+        if let viewIndex { writeSums?.beginView(at: viewIndex) }
     }
 
     /// Goes on from a table that has all storable changes.

@@ -39,7 +39,9 @@ extension ActorReplica: RunnerHost {
             index += 1
             offset += entry.size
             note?.mark(index)
-            defer { database?.endEntry(of: Self.storedProperties(of: actor), beginsView: entry.kind != .update) }
+            defer {
+                database?.endEntry(of: Self.storedProperties(of: actor), viewIndex: entry.kind == .update ? nil : index)
+            }
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {
                 enter(entry, isSkipped: isSkipped)

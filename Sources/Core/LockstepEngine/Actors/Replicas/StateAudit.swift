@@ -107,7 +107,7 @@ struct StateAudit {
             if report.version > lastHashed { early[member] = report }
             return ([], false)
         }
-        let properties = mine.differences(from: report).compactMap { names[$0] }.filter { $0 != ignored }.sorted()
+        let properties = Set(mine.differences(from: report).compactMap { names[$0] }).filter { $0 != ignored }.sorted()
         guard !properties.isEmpty else {
             agreedVersions[member] = report.version
             onceEqual.insert(member)

@@ -231,7 +231,7 @@ package final class DurableReplica: Replica {
                 if let runner, !session.hasEnded {
                     step.run(on: runner)
                 } else {
-                    step.failCallers(.undelivered, queries: .unanswered)
+                    step.failCallers(.undelivered, queries: .replicaGone)
                 }
                 if session.heldBytes.subtract(step.bytes, ordering: .relaxed).oldValue >= Self.heldBytesMax {
                     session.wake()
@@ -365,7 +365,7 @@ package final class DurableReplica: Replica {
     private func answerNow(_ queries: [OutgoingQuery]) {
         runner.command { [session] runner in
             guard let runner, session?.hasEnded == false else {
-                return InFlight.queries(queries).fail(.unanswered, queries: .unanswered)
+                return InFlight.queries(queries).fail(.replicaGone, queries: .replicaGone)
             }
             runner.answer(queries)
         }

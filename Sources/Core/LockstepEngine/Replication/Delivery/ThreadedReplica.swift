@@ -47,7 +47,7 @@ package final class ThreadedReplica: RunnerHost {
 
     package func answer(_ queries: [OutgoingQuery]) {
         thread.command { replica in
-            guard let replica else { return InFlight.queries(queries).fail(.unanswered, queries: .unanswered) }
+            guard let replica else { return InFlight.queries(queries).fail(.replicaGone, queries: .replicaGone) }
             replica.answer(queries)
         }
     }
@@ -101,4 +101,11 @@ package final class ThreadedReplica: RunnerHost {
     package func stopEffects() { thread.command { $0?.stopEffects() } }
 
     package func close() { thread.end() }
+}
+
+extension LockstepError {
+    /// The error of a query that has waited for a dedicated thread, whose replica was given up meanwhile.
+    static let replicaGone = LockstepError(
+        .notExecuted,
+        "The query was not answered, because this node has given up its replica. Ask again, or ask another member.")
 }

@@ -12,13 +12,13 @@ package protocol StateDatabase: AnyObject, Sendable {
 
     /// Moves the changes of the maps into the database, if they have grown large.
     ///
-    /// - Parameter beginsView: True if the log's entry was a view, with which the hashes of the maps begin anew.
-    func endEntry(of maps: [StoredProperty], beginsView: Bool)
+    /// - Parameter viewIndex: The index of the entry if that was a view, with which the hashes of the maps begin anew; otherwise nil.
+    func endEntry(of maps: [StoredProperty], viewIndex: UInt64?)
 
     /// Begins to make the files for a snapshot of the maps as they are now.
     func beginCheckpoint(of maps: [StoredProperty]) -> any DatabaseCheckpoint
 
-    /// Drops removed rows from the files, if that is worth its cost. It blocks, and runs on any thread.
+    /// Drops removed rows from the files and merges small files, if that is worth its cost. It blocks, and runs on any thread.
     ///
     /// - Returns: False if neither this call nor a later call will free space without further updates.
     func compact(isDiskTight: Bool, freeBytes: Int) throws -> Bool
@@ -33,6 +33,9 @@ package protocol DatabaseCheckpoint: AnyObject, Sendable {
 
     /// Blocks until the files are complete, and returns their folder; nil if the database has never had a row.
     func waitForFolder() throws -> LocalDisk?
+
+    /// Throws if any of some files has changed since the database wrote it.
+    func verify(_ files: [DatabaseFile]) throws
 }
 
 /// The files with which a ``StateDatabase`` begins, and the node that it serves.
@@ -46,6 +49,8 @@ package struct DatabaseSite: Sendable {
     package internal(set) var memoryBytes: Int?
     /// Asks for a snapshot, because a replay since the last checkpoint would take long.
     package internal(set) var requestSnapshot: @Sendable () -> Void = {}
+    /// Reports that the database has taken space on the disk.
+    package internal(set) var noteGrowth: @Sendable () -> Void = {}
     /// Reports that the database cannot be used any more.
     package internal(set) var reportFailure: @Sendable (LockstepError) -> Void = { _ in }
     /// Gives up the method that is running on the calling thread, if that is the actor's thread. The caller must then block for ever.

@@ -20,9 +20,9 @@ extension GroupLog {
             writers.append(writer)
             return writer.result
         }
+        try checkpoint.verify(writers.map(\.result))
         try node.store.disk.sync()
         snapshot.attach(files, keeping: writers)
-        withExtendedLifetime(checkpoint) {}
     }
 
     private func path(of file: DatabaseFile) -> String { "\(node.store.disk.path)/\(file.file)" }
@@ -40,7 +40,7 @@ extension GroupLog {
             .storageFailed,
             """
             The stored maps of "\(group)" cannot be read. \(error.message) Check the disk, and start the node again: the other members \
-            then refill it. If the error returns, start it with an empty directory; if no member has the data, restore a backup.
+            then refill it. If no member has the data, restore a backup.
             """, cause: error.cause)
         // If this fails, the node has ended with the error of its disk.
         try? node.wait(for: (group.name, { @Sendable in $0.needsScrub = true }))
@@ -84,6 +84,7 @@ extension GroupLog {
             let mayFree = try? database.compact(isDiskTight: isTight, freeBytes: budget.free - budget.floor)
             weighing.withLock {
                 $0.isCompacting = false
+                $0.mayCompactFurther = !isTight
                 if mayFree == true { $0.index = nil }
             }
         }
@@ -104,6 +105,7 @@ extension DatabaseSite {
     mutating func serve(_ session: LogSession) {
         memoryBytes = session.log.node.configuration.effectiveStorageMemoryBytes
         requestSnapshot = { [weak log = session.log] in log?.requestEarlySnapshot() }
+        noteGrowth = { [watch = session.log.node.diskWatch] in watch.wake() }
         reportFailure = { [weak session] error in
             guard let session, !session.hasEnded else { return }
             session.log.stop(because: error)

@@ -66,9 +66,8 @@ extension GroupLog {
             return
         }
         // A state that was not worth a snapshot while the disk had room may be worth one now.
-        let isWeighed =
-            last.index == applied.load(ordering: .relaxed) && !isWorthFreeing(last, isTight: isTight)
-            && !(isTight && last.mayCompactFurther)
+        let mayFreeMore = isWorthFreeing(last, isTight: isTight) || isTight && last.mayCompactFurther
+        let isWeighed = last.index == applied.load(ordering: .relaxed) && !mayFreeMore
         guard !isWeighed, isTight || replaceableBytes >= Self.gainBytesMin else { return }
         wantsWeighing.store(true, ordering: .relaxed)
         session?.wake()
@@ -93,7 +92,6 @@ extension GroupLog {
         let weight = weighing.withLock {
             $0.bytes = bytes
             $0.databaseBytes = databaseBytes
-            $0.mayCompactFurther = databaseBytes > 0 && !isTight
             return $0
         }
         defer {

@@ -284,7 +284,11 @@ package final class GroupLog: Sendable {
         let start = now()
         let (file, next) = try captured.write(at: position, to: node.store, after: base, taking: space)
         let pause = max(Self.snapshotPauseMin, Self.snapshotPausePerEncoding * (now() - start))
-        if let checkpoint = captured.checkpoint { try linkFiles(of: checkpoint, into: file) }
+        if let checkpoint = captured.checkpoint {
+            try linkFiles(of: checkpoint, into: file)
+            // A weighing starts its own compaction.
+            if cause != .freeingSpace { compact(checkpoint.database, isTight: false) }
+        }
         state.withLock { $0.pauseEnd = now() + pause }
         let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
         let freesSpace = cause == .freeingSpace || node.diskWatch.pressure > .normal

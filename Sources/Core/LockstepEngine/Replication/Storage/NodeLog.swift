@@ -117,6 +117,7 @@ package final class NodeLog: Sendable {
                 let store = try await read(within: configuration.joinTimeout) {
                     let store = try LogStore.open(disk, .create(empty), segmentBytes: segmentBytes)
                     guard store.manifest.isSuperseded != true else { throw LogError.superseded(disk.path) }
+                    try (disk as? LocalDisk)?.removeScratchFolders()
                     return store
                 }
                 return NodeLog(store, configuration, rules, logger)

@@ -1,10 +1,10 @@
 import Glibc
 
 /// The descriptors of this process.
-enum OpenFiles {
+package enum OpenFiles {
     /// Raises the soft limit to the hard limit, and returns the new limit.
     @discardableResult
-    static func raiseLimit() -> Int {
+    package static func raiseLimit() -> Int {
         var limit = rlimit()
         if getrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0 {
             limit.rlim_cur = limit.rlim_max
