@@ -342,7 +342,7 @@ let package = Package(
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
                 "LockstepShards", "LockstepSimulation", "LockstepTesting", .argumentParser,
             ]),
-        .program("Lab/LockstepShelf", ["LockstepSettings", "LockstepStorage"]),
+        .program("Lab/LockstepShelf", ["LockstepSettings", "LockstepStorage", .logging]),
         .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
         // Tests.

@@ -1,6 +1,7 @@
 import Glibc
 import LockstepSettings
 import LockstepStorage
+import Logging
 
 /// A node with a ``Shelf``, for `Tests/System/storage`. It takes its settings from the environment, and answers each line of its input with a number.
 @main
@@ -11,7 +12,8 @@ enum ShelfProgram {
 
     static func main() async {
         do {
-            let node = try await Node.join(NodeSettings().configuration())
+            let logger = Logger(label: "shelf") { StreamLogHandler.standardError(label: $0) }
+            let node = try await Node.join(NodeSettings().configuration(), logger: logger)
             var options = GroupOptions(durability: .everyMember)
             options.allowedAtMemoryLimit = ["remove"]
             let shelf = try await node.host("shelf", options: options) { Shelf(actorSystem: $0) }

@@ -39,6 +39,8 @@ class Shelves:
         self.data.mkdir()
         self.cluster = f"shelf-{uuid.uuid4().hex[:12]}"
         self.settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5)}
+        # The process that prints a backtrace would keep the pipes of a killed node open.
+        self.settings["SWIFT_BACKTRACE"] = "enable=no"
         self.addresses = {}
         self.nodes = {}
 
@@ -223,8 +225,10 @@ def test_power_cuts_lose_no_answered_update_and_repeat_none(shelves, tmp_path, p
             # RocksDB makes its checkpoint in a folder "….tmp". The links come next, and then the manifest.
             cut_power(shelves, [None, ".tmp", None, "database-"][turn % 4])
         answered = max(answered, *(load.result() for load in loads))
+        assert {node.returncode for node in shelves.nodes.values()} <= {-signal.SIGKILL, os.EX_IOERR}
         shelves.kill()
         run("umount", shelves.data)
     assert answered > 0
     # A damaged history would have been refilled from another node, and so would have gone unnoticed.
-    assert not any("a log is damaged" in (shelves.logs / f"{name}.log").read_text() for name in NAMES)
+    logs = "".join((shelves.logs / f"{name}.log").read_text() for name in NAMES)
+    assert "a durable group is loaded" in logs and "a log is damaged, and is repaired" not in logs

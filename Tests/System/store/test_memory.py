@@ -106,7 +106,7 @@ def test_a_command_that_would_copy_too_much_between_shards_is_refused():
         client = store.connect(0)
         for number in range(100):
             client("SADD", "b", *[b"%d:%d" % (number, part) + VALUE for part in range(100)])
-        for command in (["RENAME", "b", "a"], ["SINTER", "b", "a"], ["EVAL", "return 1", 2, "b", "a"]):
+        for command in (["RENAME", "b", "a"], ["SINTER", "b", "a", "{a}2"], ["EVAL", "return 1", 2, "b", "a"]):
             assert "hash tag" in client(*command)
         assert client("SCARD", "b") == 10_000
         assert store.peak() < CONTAINER

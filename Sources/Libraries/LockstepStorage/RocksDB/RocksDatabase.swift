@@ -27,8 +27,8 @@ final class RocksDatabase: @unchecked Sendable {
         "blob_garbage_collection_force_threshold=0.5",
         "level_compaction_dynamic_level_bytes=true", "max_bytes_for_level_base=64M", "target_file_size_base=32M",
         // A small database takes little memory and disk space.
-        "arena_block_size=64K", "allow_fallocate=false", "max_manifest_file_size=4M", "info_log_level=ERROR_LEVEL",
-        "stats_dump_period_sec=0", "stats_persist_period_sec=0",
+        "arena_block_size=64K", "allow_fallocate=false", "max_manifest_file_size=4M", "stats_dump_period_sec=0",
+        "stats_persist_period_sec=0",
         // The time for opening and closing, and the number of descriptors, do not grow with the data.
         "skip_stats_update_on_db_open=true", "max_open_files=138", "table_cache_numshardbits=2",
         "max_file_opening_threads=1",
@@ -62,6 +62,9 @@ final class RocksDatabase: @unchecked Sendable {
         let text = (Self.options + ["create_if_missing=\(isNew)"]).joined(separator: ";")
         try Self.attempt(in: folder) { rocksdb_get_options_from_string(defaults, text, options, $0) }
         rocksdb_options_set_blob_cache(options, Self.cache)
+        // Debian's RocksDB 7.8.3 has aborted the process in its own logger. Lockstep reports the errors anyway.
+        let aboveAllLevels: Int32 = 6
+        rocksdb_options_set_info_log_level(options, aboveAllLevels)
         // A scan passes each tombstone, so a file with a dense run of them is compacted at once.
         rocksdb_options_add_compact_on_deletion_collector_factory(options, 8192, 6144)
         handle = try Self.attempt(in: folder) { status in
