@@ -31,6 +31,13 @@ class LimitedStore(KafkaStore):
         return max(int(re.search(r"VmHWM:\s*(\d+)", text)[1]) * 1024 for text in texts)
 
 
+class OrderedStore(LimitedStore):
+    """Its reads of several shards copy values, as do the reads of a node that lacks some replicas."""
+
+    def settings(self, node):
+        return super().settings(node) | {"LOCKSTEP_READS": "ordered"}
+
+
 def pairs(megabyte):
     return [word for number in range(100) for word in (f"{megabyte}:{number}", VALUE)]
 
@@ -102,18 +109,18 @@ def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(shar
 
 
 def test_a_command_that_would_copy_too_much_between_shards_is_refused():
-    with LimitedStore("--shards=4") as store:
+    with OrderedStore("--shards=4") as store:
         client = store.connect(0)
         for number in range(100):
             client("SADD", "b", *[b"%d:%d" % (number, part) + VALUE for part in range(100)])
-        for command in (["RENAME", "b", "a"], ["SINTER", "b", "a", "{a}2"], ["EVAL", "return 1", 2, "b", "a"]):
+        for command in (["RENAME", "b", "a"], ["SINTER", "b", "a"], ["EVAL", "return 1", 2, "b", "a"]):
             assert "hash tag" in client(*command)
         assert client("SCARD", "b") == 10_000
         assert store.peak() < CONTAINER
 
 
 def test_a_read_that_waits_for_its_turn_to_copy_writes_nothing():
-    with LimitedStore("--shards=4") as store:
+    with OrderedStore("--shards=4") as store:
         client = store.connect(0)
         for key in "ab":
             client("SADD", key, *range(10_000))
