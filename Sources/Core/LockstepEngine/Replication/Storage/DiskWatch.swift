@@ -82,7 +82,9 @@ package final class DiskWatch: Sendable {
         // A node that catches up must not be demoted before its first snapshot has cut the log that it has received.
         if case .usedUp = allowance, hasTriedToFree { pressure = .exhausted }
         // A node without durable groups writes too little to be a reason for refusals.
-        publish(groups.isEmpty ? .normal : pressure, budget, of: node)
+        // But a node that has yet to host the groups of its directory must not pass for a node with room, or a faster node would be demoted.
+        if groups.isEmpty { pressure = min(pressure, budget.reserve > 0 ? .tight : .normal) }
+        publish(pressure, budget, of: node)
         let round = groups.reduce(0) { sum, group in sum + group.weighing.withLock { $0.duration } }
         for group in groups { group.requestWeighing(isTight: budget.isTight, round: round) }
         // A byte of the log takes a byte of the free space, and adds a byte to the reserve.
