@@ -239,7 +239,7 @@ let package = Package(
             "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
-        .swift("Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepLog"]),
+        .swift("Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepLog", "LockstepShards"]),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(
@@ -256,9 +256,10 @@ let package = Package(
         .swift(
             "Services/LockstepStore", ["CLockstepLua", "LockstepShards", .crypto],
             resources: [.embedInCode("Scripts/prelude.lua")]),
-        .swift("Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", .deque]),
+        .swift(
+            "Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", "LockstepStorage", .deque]),
         .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
-        .swift("Services/LockstepFiles", ["Lockstep", "LockstepCollections"]),
+        .swift("Services/LockstepFiles", ["Lockstep", "LockstepCollections", "LockstepStorage"]),
         .c("Services/CLockstepFuse"),
         .swift(
             "Services/LockstepMount",
@@ -293,7 +294,8 @@ let package = Package(
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
                 "LockstepMirror", "LockstepMount", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
-                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", .argumentParser, .logging,
+                "LockstepSettings", "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams",
+                .argumentParser, .logging,
             ]),
 
         // Bindings: the library for C and Python.
@@ -394,7 +396,7 @@ let package = Package(
             ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
         .tests(
             "Libraries/LockstepStorageTests",
-            ["Lockstep", "LockstepLog", "LockstepProcesses", "LockstepStorage", "LockstepTesting"]),
+            ["Lockstep", "LockstepLog", "LockstepProcesses", "LockstepShards", "LockstepStorage", "LockstepTesting"]),
         .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
         .tests(
             "Services/LockstepStoreTests",
@@ -406,7 +408,8 @@ let package = Package(
         .tests(
             "Services/LockstepStreamsTests",
             [
-                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepStreams",
+                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepStorage",
+                "LockstepStreams",
                 "LockstepTesting",
             ]),
         .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),

@@ -11,6 +11,14 @@ package struct DirectoryCopy {
 
     private let disk: any Disk
     private let lock: any Sendable
+    /// An earlier copy on the same file system. The database files that it has too become hard links.
+    package var base: LogStore?
+    package var noteProgress: (Progress) -> Void = { _ in }
+
+    package enum Progress {
+        case copying(done: Int, of: Int)
+        case verifying
+    }
 
     /// Locks and marks a directory, which must be missing or empty.
     package init(on disk: any Disk) throws(LogError) {
@@ -36,10 +44,12 @@ package struct DirectoryCopy {
             // Closes the last extent: copied segments keep their former identity, and the numbers of new ones begin again.
             history.truncate(to: history.end)
             if let first = history.snapshots.first { history.removeAll(before: first) }
+            history.receivedFiles = nil
             change(group, &history)
             manifest.groups[group] = history
         }
         try copyFiles(of: Array(manifest.groups.values), from: store.disk)
+        noteProgress(.verifying)
         try verify(manifest, copiedFrom: store)
         var manifests = ManifestFiles(on: disk, coding)
         try manifests.write(manifest)
@@ -67,15 +77,41 @@ package struct DirectoryCopy {
         }
 
         let segmentFiles = extents.map(\.segment).sorted { $0.number < $1.number }.map(\.file)
+        let databaseFiles = Dictionary(grouping: histories.flatMap(\.snapshots).flatMap(\.databaseFiles), by: \.file)
+        let baseFiles = Dictionary(
+            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.name)
+        let total = sizes.values.reduce(0, +)
+        var done = 0
         for name in segmentFiles + snapshotFiles {
             // Groups share segments, and each file is copied only once.
             guard let size = sizes.removeValue(forKey: name) else { continue }
-            if let file = opened.removeValue(forKey: name) {
-                try copy(file, to: name, size: size)
+            let open = opened.removeValue(forKey: name)
+            noteProgress(.copying(done: done, of: total))
+            done += size
+            if let file = databaseFiles[name]?.first, let same = baseFiles[file.name]?.first(where: file.isCopy),
+                try link(same, as: name)
+            {
+                continue
+            }
+            if let open {
+                try copy(open, to: name, size: size)
             } else {
                 try copy(source.open(name, forWriting: false, isDirect: false), to: name, size: size)
             }
         }
+    }
+
+    /// Makes a hard link to a file of the base. Returns false if that file is damaged, and must not spoil this copy too.
+    private func link(_ file: DatabaseFile, as name: String) throws(LogError) -> Bool {
+        guard let base else { return false }
+        do {
+            var pieces = try DatabaseFile.Reader(file, on: base.disk)
+            while try pieces.next() != nil {}
+        } catch {
+            return false
+        }
+        try LocalDisk(base.disk.path).link(file.file, to: "\(disk.path)/\(name)")
+        return true
     }
 
     /// Reads the whole copy, and throws its first damage. If the original is damaged too, the error names the original.

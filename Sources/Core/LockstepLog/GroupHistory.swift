@@ -17,6 +17,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package private(set) var earlyEntriesStart: UInt64?
     /// True after a database file could not be read, until a start has read all those files.
     package var needsScrub: Bool?
+    /// The database files of a snapshot that has arrived in part. The next transfer need not send them again.
+    package var receivedFiles: [DatabaseFile]?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
@@ -41,7 +43,9 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var marked: UInt64 { mark ?? 0 }
 
     /// The names of the files that the history needs.
-    package var files: [String] { snapshots.fileSizes.keys.sorted() + extents.map(\.segment.file) }
+    package var files: [String] {
+        snapshots.fileSizes.keys.sorted() + extents.map(\.segment.file) + (receivedFiles ?? []).map(\.file)
+    }
 
     /// Returns the bytes of a snapshot and of all that follows it. A file that several snapshots share counts once.
     package func bytes(from snapshot: Snapshot) -> Int {
@@ -133,6 +137,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Begins anew with snapshots of another log, and with the archives of the entries between those snapshots.
     package mutating func replace(with snapshots: [Snapshot], and archives: [Archive] = [], of other: LogOutline) {
         self.snapshots = snapshots
+        receivedFiles = nil
         earlyEntriesStart = nil
         extents = archives.flatMap(\.extents)
         outline = other

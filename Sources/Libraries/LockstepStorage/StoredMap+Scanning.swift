@@ -36,7 +36,7 @@ extension StoredMap: Sequence {
         /// Returns the next entry; nil at the end.
         public mutating func next() -> (key: Key, value: Value)? {
             let rows = scan.rows
-            return rows.orAbandon { try scan.next().map { try (decode($0.key), decode($0.value)) } }
+            return rows.orAbandon { try scan.next().map { try ($0.key.decoded(), $0.value.decoded()) } }
         }
     }
 

@@ -5,37 +5,12 @@ import Synchronization
 
 /// A stored map as the runtime sees it.
 private struct Property<Key: StoredKey, Value: Codable & Sendable>: RowsOwner {
-    let box: RowsBox
+    var box: RowsBox
 
-    static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
+    static var keyForm: String { Key.storedKeyForm }
 
-    var form: RowForm { .of(StoredMap<Key, Value>.self) }
-    var databaseType: any StateDatabase.Type { MapDatabase.self }
-    var countInMemory: Int? { box.rows.withLock { $0.writeSums == nil ? $0.changes.count : nil } }
-
-    func captured() -> any StoredCollection { Property(box: RowsBox(box.value)) }
-
-    func hash(into hasher: inout StateHasher, named name: String) {
-        box.value.hash(into: &hasher, named: name, form: form)
-    }
-
-    func forEachEntry(_ body: (() throws -> EntryWriter) throws -> Void) throws {
-        var scan = RowScan(box.value)
-        let database = scan.rows.table?.database
-        func next() throws -> (key: RowKey, value: Rows.Value)? {
-            if let database { try database.reportingFailure { try scan.next() } } else { try scan.next() }
-        }
-        while let row = try next() {
-            try body {
-                if case .unstorable(_, let error) = row.value { throw error }
-                let key = try StoredMap<Key, Value>.decode(row.key)
-                let value = try StoredMap<Key, Value>.decode(row.value)
-                return { writer in
-                    try writer.write(key)
-                    try writer.write(value)
-                }
-            }
-        }
+    func decode(_ key: RowKey, _ value: RowValue) throws -> (key: Key, value: Value) {
+        try (key.decoded(), value.decoded())
     }
 }
 
@@ -71,20 +46,24 @@ extension StateReader {
     /// - Throws: `decodingFailed`, which names the property.
     @_documentation(visibility: internal)
     public func read<Key, Value>(_ name: String, or current: StoredMap<Key, Value>) throws -> StoredMap<Key, Value> {
-        let database = database as? MapDatabase
-        var map = StoredMap<Key, Value>()
+        let isCounted = current.entryCount != nil
+        var map = StoredMap<Key, Value>(countingEntries: isCounted)
         let isPresent = try readStored(name) { reader in
             let key = try reader.read(Key.self)
             map[key] = .some(try reader.read(Value.self))
-            if map.box.value.changedBytes >= MapDatabase.changedBytesMax { try database?.writePart(of: map.box) }
+            try spill(map.box)
         } reference: { bytes in
-            guard let database else { throw WireError.malformed(offset: 0, reason: "the rows are in a data directory") }
-            let reference: MapCheckpoint.Reference = try WireReader.value(in: bytes)
-            map = StoredMap(try reference.rows(in: database, as: .of(StoredMap<Key, Value>.self)))
+            var rows = try rows(at: bytes, as: .of(Property<Key, Value>.self))
+            if isCounted, rows.counts == nil {
+                var counts = SlotCounts()
+                try rows.forEach { _, _ in counts.add(1) }
+                rows.counts = counts
+            }
+            map = StoredMap(rows)
         }
-        var rows = (isPresent ? map : current).box.value
-        if database != nil, rows.writeSums == nil { rows.writeSums = WriteSums(isWhole: false) }
-        return StoredMap(rows)
+        if !isPresent { map = current }
+        finish(&map.box)
+        return map
     }
 
     /// Refuses a constant. An unavailable overload would lose to the generic overload.

@@ -39,6 +39,12 @@ struct MountCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "The names of the files that the kernel may cache while they are open for reading, so that programs can map them. Such a reader gets ESTALE if its file changes its size. Repeat the option for several patterns.",
+            valueName: "pattern"))
+    var cache = Mount.usualCachedNames
+
+    @Option(
+        help: ArgumentHelp(
             "The time after which a silent mount loses its locks and open files. (default: 10s)", valueName: "duration"),
         transform: Formats.duration.value)
     var sessionTimeout: Duration?
@@ -73,7 +79,7 @@ struct MountCommand: AsyncParsableCommand {
             let logger = Logger.ofCommand("mount")
             let client = try await Client.connect(configuration, logger: logger)
             do {
-                let mount = try await Mount(client, files: name, at: at, logger: logger)
+                let mount = try await Mount(client, files: name, at: at, cachedNames: cache, logger: logger)
                 try await mount.run(at: directory, allowsOthers: allowOther) {
                     Terminal.writeLine(
                         "\(directory) shows the files of \(client.configuration.cluster)\(past ?? "") (process \(getpid()))."

@@ -10,6 +10,6 @@ public struct FileUsage: Codable, Sendable, Hashable {
     /// The number of files, directories and links.
     public let fileCount: Int
 
-    /// The bytes that each name counts, which is about the memory that it takes.
+    /// The bytes that each name counts, which is about the space that it takes.
     public static let bytesPerName = 512
 }

@@ -1,7 +1,7 @@
 import Glibc
 import Lockstep
 
-/// A replicated file system, for data that fits into the memory of every member.
+/// A replicated file system. Every member has all files on its disk.
 ///
 /// ```swift
 /// let files = try await node.files()
@@ -17,8 +17,8 @@ import Lockstep
 public struct Files: Sendable {
     /// The name of the files that `lockstep store` hosts and `lockstep mount` shows.
     public static let defaultName = "files"
-    /// The capacity of new files, in bytes: 1 GiB.
-    public static let defaultCapacity = 1 << 30
+    /// The capacity of new files, in bytes: 1 TiB. A disk that is nearly full refuses growth before that.
+    public static let defaultCapacity = 1 << 40
 
     package let tree: FileTree.Handle
 

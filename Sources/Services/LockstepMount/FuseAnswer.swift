@@ -9,7 +9,7 @@ enum FuseAnswer: Sendable {
     case target([UInt8])
     case entries([DirectoryEntry], bytesMax: Int)
     case usage(FileUsage)
-    case opened(handle: UInt64)
+    case opened(handle: UInt64, isCached: Bool)
     case created(FileAttributes, handle: UInt64)
     case bytes([UInt8])
     case written(Int)

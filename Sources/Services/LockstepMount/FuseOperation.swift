@@ -4,7 +4,8 @@ import LockstepFiles
 /// A request of the kernel, copied out of the memory of libfuse. Files are named by their inode numbers.
 enum FuseOperation: Sendable {
     case lookUp(Location)
-    case attributes(UInt64)
+    /// With a handle, the kernel is about to read or to seek.
+    case attributes(UInt64, handle: UInt64?)
     /// Root asks whether it may execute a file. The kernel answers this itself if it checks the permissions.
     case mayExecute(UInt64)
     case setAttributes(AttributeChange, file: UInt64, handle: UInt64?)
@@ -15,7 +16,7 @@ enum FuseOperation: Sendable {
     case move(Location, to: Location, MoveRule)
     case list(UInt64, after: UInt64, bytesMax: Int)
     case usage
-    case open(UInt64, user: UInt32, truncates: Bool)
+    case open(UInt64, user: UInt32, truncates: Bool, isReadOnly: Bool)
     case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
     case read(UInt64, handle: UInt64, offset: Int, count: Int)
     /// Without an offset, the bytes are appended.

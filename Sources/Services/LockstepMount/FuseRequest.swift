@@ -30,9 +30,8 @@ struct FuseRequest: @unchecked Sendable {
     /// Answers the request. Returns false if the kernel no longer waits for the answer.
     @discardableResult
     func send(_ answer: FuseAnswer) -> Bool {
-        // The kernel may cache only files that never change.
-        let isCached = session.isImmutable
-        let timeout = isCached ? Self.immutableTimeout : 0
+        // The kernel may cache only the names and attributes that never change.
+        let timeout = session.isImmutable ? Self.immutableTimeout : 0
         // libfuse takes pointers, and Swift passes an array of one element as a pointer to that element.
         func entry(_ attributes: FileAttributes) -> [fuse_entry_param] {
             [
@@ -41,7 +40,7 @@ struct FuseRequest: @unchecked Sendable {
                     entry_timeout: timeout)
             ]
         }
-        func file(_ handle: UInt64) -> [fuse_file_info] {
+        func file(_ handle: UInt64, isCached: Bool = false) -> [fuse_file_info] {
             var file = fuse_file_info()
             file.fh = handle
             file.direct_io = isCached ? 0 : 1
@@ -56,7 +55,7 @@ struct FuseRequest: @unchecked Sendable {
             case .target(let bytes): libfuse.reply_readlink(pointer, bytes.terminated)
             case .entries(let entries, let bytesMax): send(encode(entries, bytesMax: bytesMax))
             case .usage(let usage): libfuse.reply_statfs(pointer, [statvfs(usage)])
-            case .opened(let handle): libfuse.reply_open(pointer, file(handle))
+            case .opened(let handle, let isCached): libfuse.reply_open(pointer, file(handle, isCached: isCached))
             case .created(let attributes, let handle): libfuse.reply_create(pointer, entry(attributes), file(handle))
             case .bytes(let bytes): send(bytes)
             case .written(let count): libfuse.reply_write(pointer, count)

@@ -76,6 +76,9 @@ final class FuseSession: @unchecked Sendable {
         }
     }
 
+    /// Drops the cached pages of a file. It blocks until the mount has answered the pending reads of that file.
+    func dropPages(of file: UInt64) { _ = libfuse.lowlevel_notify_inval_inode(session, file, 0, 0) }
+
     func unmount() { libfuse.session_unmount(session) }
 
     /// Returns true if another process serves files at a directory.
@@ -99,9 +102,10 @@ final class FuseSession: @unchecked Sendable {
     private static var operations: fuse_lowlevel_ops {
         var operations = fuse_lowlevel_ops()
         operations.`init` = { _, conn in
-            // The kernel must cache nothing, and clears the set-user-ID bit itself when it changes attributes.
+            // With `FUSE_CAP_AUTO_INVAL_DATA`, which stays on, the kernel asks for the attributes before each read of cached pages.
+            // The kernel must delay no write, and clears the set-user-ID bit itself when it changes attributes.
             let unwanted =
-                FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ASYNC_DIO
+                FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ASYNC_DIO
             conn?.pointee.want &= ~UInt32(unwanted)
         }
         addAttributeOperations(to: &operations)
@@ -113,7 +117,7 @@ final class FuseSession: @unchecked Sendable {
 
     private static func addAttributeOperations(to operations: inout fuse_lowlevel_ops) {
         operations.lookup = { req, parent, name in pass(req, .lookUp(location(parent, name))) }
-        operations.getattr = { req, ino, _ in pass(req, .attributes(ino)) }
+        operations.getattr = { req, ino, fi in pass(req, .attributes(ino, handle: fi?.pointee.fh)) }
         operations.access = { req, ino, mask in
             guard mask & X_OK != 0 else { return answer(req, status: 0) }
             pass(req, .mayExecute(ino))
@@ -152,7 +156,9 @@ final class FuseSession: @unchecked Sendable {
     private static func addFileOperations(to operations: inout fuse_lowlevel_ops) {
         operations.open = { req, ino, fi in
             let flags = fi!.pointee.flags
-            pass(req, .open(ino, user: FuseRequest(pointer: req).user, truncates: flags & O_TRUNC != 0))
+            let user = FuseRequest(pointer: req).user
+            pass(
+                req, .open(ino, user: user, truncates: flags & O_TRUNC != 0, isReadOnly: flags & O_ACCMODE == O_RDONLY))
         }
         operations.create = { req, parent, name, mode, fi in
             let new = FuseRequest(pointer: req).newFile(mode)

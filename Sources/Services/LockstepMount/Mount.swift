@@ -6,7 +6,7 @@ import LockstepProcesses
 import Logging
 import Synchronization
 
-/// Shows a replicated file system in a directory. It keeps no file data: each request of the kernel is at most one call of the tree.
+/// Shows a replicated file system in a directory. It keeps no file data: the tree answers each request of the kernel.
 package final class Mount: Sendable {
     /// A process that may hold record locks, and the open file through which it has asked for one.
     private struct Locker: Hashable {
@@ -14,6 +14,22 @@ package final class Mount: Sendable {
         let handle: UInt64
     }
 
+    /// A file that is open for reading only.
+    private struct Reader {
+        /// The attributes at the time when the file was opened.
+        let file: FileAttributes
+        let user: UInt32
+        let isCached: Bool
+        var hasLocked = false
+        /// The ``TreeConnection/generation`` in which the handle was opened last.
+        var generation: Int
+    }
+
+    /// The formats of models and arrays that programs map into memory.
+    package static let usualCachedNames = ["*.safetensors", "*.gguf", "*.onnx", "*.pt", "*.pth", "*.npy", "*.arrow"]
+
+    /// The time between two checks of the cached files that are open. A mapping shows a change after this time.
+    private static let mappingCheckInterval = Duration.seconds(1)
     /// The time between two searches for killed processes, which is the longest that such a process waits for its end.
     private static let killCheckInterval = Duration.milliseconds(250)
     /// The time for which an unmount waits for open requests. It is short, because a request that waits for a lock uses all of it.
@@ -32,6 +48,9 @@ package final class Mount: Sendable {
     private let client: Client
     private let tree: TreeConnection
     private let requests = OpenRequests()
+    private let pages: PageCache
+    /// The readers by their handles.
+    private let readers = Mutex<[UInt64: Reader]>([:])
     /// True if the mount shows the files as they were at an earlier time.
     private let isPast: Bool
     private let logger: Logger
@@ -44,7 +63,10 @@ package final class Mount: Sendable {
     private let lastReport = Mutex<ContinuousClock.Instant?>(nil)
 
     /// Opens the files of a cluster, at present or as they were at a time.
-    package init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
+    package init(_ client: Client, files name: String, at time: Timestamp?, cachedNames: [String], logger: Logger)
+        async throws
+    {
+        pages = PageCache(patterns: cachedNames)
         self.client = client
         self.isPast = time != nil
         self.logger = logger
@@ -62,11 +84,12 @@ package final class Mount: Sendable {
         if isPast { options.append("ro") }
         let session = try FuseSession(at: directory, options: options, isImmutable: isPast) { operation, request in
             // The call leaves on this thread, so that the updates of the mount keep the order of the kernel's requests.
+            let session = request.session
             let number = self.requests.add(request)
-            Task.immediate { await self.serve(operation, number) }
+            Task.immediate { await self.serve(operation, number, in: session) }
         }
         whenMounted()
-        let reader = isPast ? Task { try await keepPastLoaded() } : nil
+        let reader = Task { try await isPast ? keepPastLoaded() : checkMappings(in: session) }
         let watchdog = Task {
             while true {
                 try await Task.sleep(for: Self.killCheckInterval)
@@ -75,7 +98,7 @@ package final class Mount: Sendable {
         }
         await session.run()
         await finishRequests()
-        reader?.cancel()
+        reader.cancel()
         watchdog.cancel()
         session.unmount()
     }
@@ -124,10 +147,12 @@ package final class Mount: Sendable {
 
     // MARK: - Requests
 
-    private nonisolated(nonsending) func serve(_ operation: FuseOperation, _ request: UInt64) async {
+    private nonisolated(nonsending) func serve(_ operation: FuseOperation, _ request: UInt64, in session: FuseSession)
+        async
+    {
         let answer: FuseAnswer
         do {
-            answer = try await self.answer(operation, request)
+            answer = try await self.answer(operation, request, in: session)
         } catch let error as FileError {
             answer = .status(error.code.errorNumber)
         } catch {
@@ -139,20 +164,28 @@ package final class Mount: Sendable {
         guard !hasArrived else { return }
         // The kernel has not got the handle, so it will never release that handle.
         switch answer {
-        case .opened(let handle), .created(_, let handle): await close(handle)
+        case .opened(let handle, _), .created(_, let handle): await close(handle)
         default: break
         }
     }
 
-    private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64) async throws
+    private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64, in session: FuseSession)
+        async throws
         -> FuseAnswer
     {
         switch operation {
         case .lookUp(let location):
             guard let attributes = try await tree.attributes(at: location) else { return .status(ENOENT) }
+            pages.note(attributes, named: location.path)
             return .entry(attributes)
-        case .attributes(let file):
+        case .attributes(let file, let handle):
+            let asked = Timestamp.present
             guard let attributes = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
+            if let handle, let reader = readers.withLock({ $0[handle] }), reader.isCached {
+                // The kernel may ignore a new size in this answer, and would then cut the read short, or fill it up with zeros.
+                guard attributes.size == reader.file.size else { return .status(ESTALE) }
+                await pages.validate(attributes, asked: asked, in: session)
+            }
             return .attributes(attributes)
         case .mayExecute(let file):
             guard let attributes = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
@@ -178,22 +211,28 @@ package final class Mount: Sendable {
             let entries = try await tree.call { try await $0.list(Location(file), after: position, count: count) }
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
-        case .open where isPast: return .opened(handle: 0)
-        case .open(let file, let user, let truncates):
-            let (_, handle) = try await open { tree, handle in
+        case .open where isPast: return .opened(handle: 0, isCached: true)
+        case .open(let file, let user, let truncates, let isReadOnly):
+            let asked = Timestamp.present
+            let generation = tree.generation
+            let (attributes, handle) = try await open { tree, handle in
                 try await tree.open(Location(file), as: handle, for: user, truncates: truncates)
             }
-            return .opened(handle: handle)
+            let isCached = isReadOnly && pages.contains(file)
+            if isReadOnly {
+                readers.withLock {
+                    $0[handle] = Reader(file: attributes, user: user, isCached: isCached, generation: generation)
+                }
+            }
+            if isCached { await pages.validate(attributes, asked: asked, in: session) }
+            return .opened(handle: handle, isCached: isCached)
         case .createAndOpen(let location, let new, let isExclusive, let truncates):
             let (attributes, handle) = try await open { tree, handle in
                 try await tree.createAndOpen(location, new, as: handle, isExclusive: isExclusive, truncates: truncates)
             }
             return .created(attributes, handle: handle)
         case .read(let file, let handle, let offset, let count):
-            let bytes = try await tree.call {
-                try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
-            }
-            return .bytes(bytes)
+            return .bytes(try await read(file, through: handle, from: offset, count: count))
         case .write(let bytes, let file, let handle, let offset):
             _ = try await tree.call { try await $0.write(bytes, to: Location(file), at: offset, handle: handle) }
             return .written(bytes.count)
@@ -208,7 +247,9 @@ package final class Mount: Sendable {
         // Nothing can change the past, so each lock on it is granted.
         case .lock where isPast: break
         case .testLock where isPast: return .conflict(nil)
-        case .lock(let lock, let file, let waits): return .status(try await take(lock, on: file, waits: waits, request))
+        case .lock(let lock, let file, let waits):
+            readers.withLock { $0[lock.handle]?.hasLocked = true }
+            return .status(try await take(lock, on: file, waits: waits, request))
         case .testLock(let lock):
             return .conflict(try await tree.call { try await $0.conflict(with: lock) }.map(hidingOtherHosts))
         }
@@ -241,6 +282,7 @@ package final class Mount: Sendable {
     }
 
     private nonisolated(nonsending) func close(_ handle: UInt64) async {
+        readers.withLock { $0[handle] = nil }
         // `callUntilAnswered` outlasts the failures of the cluster. Each write was answered by itself, so closing loses no data.
         if !isPast { try? await callUntilAnswered { try await $0.close(handle) } }
     }
@@ -256,6 +298,59 @@ package final class Mount: Sendable {
                 report(error)
                 try await Task.sleep(for: Self.retryPause)
                 guard isWanted() else { throw error }
+            }
+        }
+    }
+
+    // MARK: - Readers
+
+    private nonisolated(nonsending) func read(_ file: UInt64, through handle: UInt64, from offset: Int, count: Int)
+        async throws -> [UInt8]
+    {
+        nonisolated(nonsending) func attempt() async throws -> [UInt8] {
+            try await tree.call {
+                try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
+            }
+        }
+        do {
+            return try await attempt()
+        } catch let error as FileError where error.code == .stale {
+            try await reopen(handle)
+            return try await attempt()
+        }
+    }
+
+    /// Opens the handle of a reader again after its session has ended, unless the reader may have lost a lock, or the file has changed.
+    private nonisolated(nonsending) func reopen(_ handle: UInt64) async throws {
+        guard let reader = readers.withLock({ $0[handle] }), !reader.hasLocked,
+            let file = try await tree.attributes(at: Location(reader.file.id)), file.size == reader.file.size,
+            file.modified == reader.file.modified
+        else { return }
+        let generation = tree.generation
+        do {
+            _ = try await tree.call {
+                try await $0.open(Location(file.id), as: handle, for: reader.user, truncates: false)
+            }
+        } catch let error as FileError where error.code == .invalid {
+            // Another request has opened the handle.
+        }
+        let isReleased = readers.withLock { readers in
+            readers[handle]?.generation = generation
+            return readers[handle] == nil
+        }
+        if isReleased { await close(handle) }
+    }
+
+    /// Keeps the cached files open and up to date until the task is cancelled. A program that reads a mapping causes no request.
+    private func checkMappings(in session: FuseSession) async throws {
+        while true {
+            try await Task.sleep(for: Self.mappingCheckInterval)
+            for (handle, reader) in readers.withLock({ $0.filter(\.value.isCached) }) {
+                let asked = Timestamp.present
+                // After an error the pages stay, and the next check tries again.
+                guard let file = try? await tree.attributes(at: Location(reader.file.id)) else { continue }
+                if reader.generation < tree.generation { try? await reopen(handle) }
+                await pages.validate(file, asked: asked, in: session)
             }
         }
     }

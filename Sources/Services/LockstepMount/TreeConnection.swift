@@ -35,6 +35,9 @@ final class TreeConnection: Sendable {
         state = Mutex(State(tree: try await open()))
     }
 
+    /// The number of sessions that have ended.
+    var generation: Int { state.withLock { $0.generation } }
+
     /// Makes one call of the tree. The call is repeated after the errors that say that it has changed nothing and may succeed now.
     nonisolated(nonsending) func call<Value>(_ body: nonisolated(nonsending) (FileTree.Handle) async throws -> Value)
         async throws -> Value
@@ -88,7 +91,8 @@ final class TreeConnection: Sendable {
             state.tree = try result.get()
             state.generation = generation + 1
             logger.warning(
-                "The session of the mount has ended. Its locks are released, and the files that were open give ESTALE.")
+                "The session of the mount has ended. Its locks are released, and the files that were open give ESTALE, unless they were only read and are unchanged."
+            )
         }
     }
 }

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Lockstep
 import LockstepCollections
+import LockstepStorage
 import LockstepTesting
 import Testing
 

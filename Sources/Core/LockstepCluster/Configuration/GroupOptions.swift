@@ -60,6 +60,10 @@ public struct GroupOptions: Sendable, Hashable {
     public var snapshots = GroupOptions.SnapshotPolicy()
     /// The keys with which this node signs the history of a durable group; nil for none.
     public var signing: GroupOptions.HistorySigning?
+    /// The place where this node keeps the keyed maps, or the actors by key, of durable shards. `LockstepStorage` adds `.disk`.
+    public var keyedStorage = KeyedStorage.memory
+    /// True for a shard whose actor has got the ``keyedStorage`` `.disk`.
+    package var hasKeysOnDisk = false
 
     /// True if only members with a replica may call the group. A rebalancing then never moves its replicas.
     ///

@@ -83,6 +83,19 @@ extension HistoryReader {
         return hash
     }
 
+    /// Returns the hash of a snapshot: the chain over its layers, continued by the name and the hash of each database file.
+    func hash(of snapshot: Snapshot, using algorithms: SigningAlgorithms, _ files: FileHashes) throws(LogError)
+        -> [UInt8]
+    {
+        var hash = try hash(of: snapshot.layers, using: algorithms)
+        for file in snapshot.databaseFiles {
+            let link = try files.hash(of: file, in: self, using: algorithms) + file.name.utf8
+            hash = link.withUnsafeBytes { algorithms.hash(hash, $0) }
+        }
+        files.keep(only: snapshot.databaseFiles)
+        return hash
+    }
+
     /// Checks the snapshots from an index on, and the entries from the first of them to the signed head, against their notes.
     ///
     /// - Returns: The contents of the head's note.
@@ -112,9 +125,10 @@ extension HistoryReader {
             }
             return signed
         }
+        let files = FileHashes()
         for snapshot in history.snapshots where snapshot.position.index >= index {
             last = try check(
-                snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot.layers, using: algorithms))
+                snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot, using: algorithms, files))
         }
         return try check(head.note, at: head.position, snapshot: nil)
     }

@@ -6,6 +6,7 @@ package struct HistorySigner: Sendable {
     private let trusted: [VerifierKey]
     private var unattested: [ClosedRange<UInt64>] = []
 
+    private let fileHashes = FileHashes()
     private var algorithms: SigningAlgorithms { key.verifier.algorithms }
 
     private static let unattestedMax = 64
@@ -66,14 +67,17 @@ package struct HistorySigner: Sendable {
 
     /// Signs a snapshot with which a history begins. The chain begins with the snapshot's hash.
     package func sign(first snapshot: Snapshot, in reader: HistoryReader) throws -> Notes {
-        let hash = try reader.hash(of: snapshot.layers, using: algorithms)
+        let hash = try reader.hash(of: snapshot, using: algorithms, fileHashes)
         return try notes(Checkpoint(group: group, position: snapshot.position, chain: hash), snapshot: hash)
     }
 
     /// Signs a snapshot and the entries before it; nil if the history begins later.
     package func sign(_ snapshot: Snapshot, in reader: HistoryReader) throws -> Notes? {
         guard let checkpoint = try checkpoint(at: snapshot.position.index, in: reader) else { return nil }
-        let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() }
+        guard snapshot.databaseFiles.isEmpty else {
+            return try notes(checkpoint, snapshot: reader.hash(of: snapshot, using: algorithms, fileHashes))
+        }
+        let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() && $0.databaseFiles.isEmpty }
         // Without a valid note of the lower layers, all layers are hashed again.
         let below = base.flatMap { try? open($0.note, at: $0.position).snapshot }
         let layers = below == nil ? snapshot.layers : [snapshot.top]

@@ -62,7 +62,7 @@ extension Node {
         let existing = { () async throws -> Int? in
             let begun = self.begunDurableGroups
             let indices = (0..<ShardMap.shardsMax).filter { begun.contains(name.shard($0).name) }
-            try await self.checkRelease(of: indices, in: name, make)
+            try await self.checkRelease(of: indices, in: name, options.keyedStorage, make)
             return indices.last.map { $0 + 1 }
         }
         let shards = try await Shards.host(name, count: shards, existing: existing, on: self, options, tuning, make) {
@@ -75,11 +75,12 @@ extension Node {
     /// Checks the logs of all shards before any shard is hosted. Hosting raises a shard's level, so a release that only some shards
     /// refused would lock the former release out of the other shards.
     private func checkRelease<Replica: ReplicatedActor>(
-        of shards: [Int], in family: GroupID, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+        of shards: [Int], in family: GroupID, _ storage: GroupOptions.KeyedStorage,
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws where Replica.Sharded: ShardedHandle<Replica> {
         _ = try await Shards<Replica>.concurrently(shards) { shard in
             try await self.checkRelease(of: family.shard(shard)) { system in
-                try Shard.make(shard, of: family, ShardTuning(), in: system, make)
+                try Shard.make(shard, of: family, ShardTuning(), storage: storage, in: system, make)
             }
         }
     }
@@ -166,7 +167,14 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 "\(Replica.self) has an actor for each key, so it cannot be `ClientAware` or `ViewAware`. Use a timer, or a `KeyedMap`."
             )
         }
+        let storage = options.keyedStorage
+        guard storage == .memory || options.durability != .inMemory else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`keyedStorage` is `.disk`, and \"\(name)\" is not durable. Set `durability` too.")
+        }
         var common = options
+        common.keyedStorage = .memory
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
         var mapOptions = common
         mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork", "beginListingClients", "enroll"]
@@ -188,9 +196,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             var options = common
             options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
             options.namesForwardingMembers = true
+            options.hasKeysOnDisk = storage != .memory
             options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { [weak memory] system in
-                try Shard.make(shard, of: name, tuning, in: system, memberMemory: memory, make)
+                try Shard.make(shard, of: name, tuning, storage: storage, in: system, memberMemory: memory, make)
             }.group
         }
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)

@@ -12,12 +12,13 @@
 /// A method sees only the keys that it names in ``Keyed(by:)``, wherever the other keys are. Any other access does nothing, and the
 /// call throws `keyNotNamed`. A query without keys may read all entries of its shard.
 ///
-/// In all other respects the type is a `ReplicatedMap`, whose entries are in the order of their slots.
+/// In all other respects the type is a `ReplicatedMap`, whose entries are in the order of their slots. With `GroupOptions.keyedStorage`, a shard keeps the
+/// entries on disk.
 public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapProtocol {
     /// A key and its value.
     public typealias Element = (key: Key, value: Value)
 
-    @usableFromInline var entries = ReplicatedMap<Key, Value>()
+    @usableFromInline var entries = KeyedEntries<Key, Value>()
     /// The log for refused writes; nil unless the map is in a shard, where only keyed methods may change entries.
     @usableFromInline var shardLog: ShardLog?
 
@@ -61,7 +62,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
         }
     }
 
-    @usableFromInline typealias Place = ReplicatedMap<Key, Value>.Place
+    @usableFromInline typealias Place = KeyedEntries<Key, Value>.Place
 
     /// Takes a value out of the map until ``put(_:at:)``. The place is nil if the running code may not change the key.
     @inlinable
@@ -83,7 +84,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     /// Removes all entries. A method of a sharded actor may do that only while ``LocalKeys/containsAll`` is true.
     public mutating func removeAll() {
         KeyScope.noteWriteOfAllKeys()
-        if KeyScope.reachesAll { entries = ReplicatedMap() } else { removeAll { _ in true } }
+        if KeyScope.reachesAll { entries.removeAll() } else { removeAll { _ in true } }
     }
 
     /// Returns the index of the first entry whose key is not before a position.
@@ -91,7 +92,35 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     public func index(from position: KeyPosition) -> ReplicatedIndex {
         guard KeyScope.permitsAll() else { return startIndex }
         let digest = position.rawValue
-        return entries.index(startIndex, offsetBy: entries.ranks(ofDigests: digest...digest).lowerBound)
+        return ReplicatedIndex(rank: digest == 0 ? 0 : entries.count(in: 0...digest - 1))
+    }
+
+    /// Returns the entries whose keys are not before a position.
+    @inlinable
+    public func entries(from position: KeyPosition) -> some Sequence<Element> {
+        walk(entries.cursor(in: position.rawValue ... .max))
+    }
+
+    /// Returns the entries from an index on. On disk, this is much faster than a walk by indices.
+    @inlinable
+    public func entries(from index: ReplicatedIndex) -> some Sequence<Element> {
+        walk(entries.cursor(fromRank: index.rank))
+    }
+
+    @inlinable
+    func walk(_ cursor: KeyedEntries<Key, Value>.Cursor) -> AnyIterator<Element> {
+        var cursor = KeyScope.permitsAll() ? cursor : .ranks(0..<0)
+        return AnyIterator { entries.next(&cursor).map { ($0.key, $0.value) } }
+    }
+
+    @inlinable var isOnDisk: Bool { entries.disk != nil }
+
+    /// Returns the value of a key, as the subscript does; nil if that would need the disk.
+    @_documentation(visibility: internal)
+    @inlinable
+    public func cachedValue(for key: Key) -> Value?? {
+        guard let disk = entries.disk else { return .some(self[key]) }
+        return permitted(key, toChange: false).flatMap { disk.cachedValue(for: key, $0) }
     }
 
     /// A hash of all entries, which is the same in every process for equal maps.
@@ -100,12 +129,12 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
 
     /// The present point in the map's history.
     @_documentation(visibility: internal)
-    public var revision: ReplicatedRevision { entries.revision }
+    public var revision: ReplicatedRevision { entries.memory.revision }
 
     /// Returns the entries that have not changed since a revision; nil if the map does not descend from it.
     @_documentation(visibility: internal)
     public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
-        entries.unchangedRuns(since: revision)
+        isOnDisk ? nil : entries.memory.unchangedRuns(since: revision)
     }
 
     /// Reads one entry of a snapshot and adds it. Returns false if its key was already present.
@@ -116,15 +145,38 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     }
 
     /// The position after the last entry.
-    @inlinable public var endIndex: ReplicatedIndex { KeyScope.permitsAll() ? entries.endIndex : startIndex }
+    @inlinable public var endIndex: ReplicatedIndex {
+        KeyScope.permitsAll() ? ReplicatedIndex(rank: entries.count) : startIndex
+    }
 
     /// The entry at a position, which must be valid.
-    @inlinable public subscript(position: ReplicatedIndex) -> Element { entries[position] }
+    @inlinable public subscript(position: ReplicatedIndex) -> Element {
+        guard let disk = entries.disk else { return entries.memory[position] }
+        guard let (_, key, value) = disk.entries(fromRank: position.rank).next() else {
+            preconditionFailure("an index must be in range")
+        }
+        return (key, value)
+    }
 
     /// Returns an iterator, which is faster than a walk by positions.
     @inlinable
-    public func makeIterator() -> ReplicatedMap<Key, Value>.Iterator {
-        (KeyScope.permitsAll() ? entries : ReplicatedMap()).makeIterator()
+    public func makeIterator() -> Iterator { Iterator(KeyScope.permitsAll() ? entries : KeyedEntries()) }
+
+    /// Visits the entries that the map had when the iteration began.
+    public struct Iterator: IteratorProtocol {
+        @usableFromInline var inMemory: ReplicatedMap<Key, Value>.Iterator
+        @usableFromInline let onDisk: AnyIterator<KeyedEntries<Key, Value>.Entry>?
+
+        @inlinable init(_ entries: KeyedEntries<Key, Value>) {
+            inMemory = entries.memory.makeIterator()
+            onDisk = entries.disk?.entries(fromRank: 0)
+        }
+
+        /// Returns the next entry; nil at the end.
+        @inlinable
+        public mutating func next() -> (key: Key, value: Value)? {
+            if let onDisk { onDisk.next().map { ($0.key, $0.value) } } else { inMemory.next() }
+        }
     }
 }
 

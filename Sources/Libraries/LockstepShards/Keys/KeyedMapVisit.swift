@@ -29,7 +29,7 @@ public struct KeyedMapVisit {
         case save
         /// Encodes and decodes the chosen entries, up to the first entry that could not travel.
         case check
-        /// Lets only keyed methods change the maps from now on.
+        /// Moves the maps to their ``KeyedMapVisit/storage``, and lets only keyed methods change them from now on.
         case protect
         /// Keeps each map as it is, for work on another thread.
         case capture
@@ -71,6 +71,7 @@ public struct KeyedMapVisit {
     var additions: [MapEntries] = []
     /// The log that ``Work/protect`` gives to each map.
     @usableFromInline var shardLog: ShardLog?
+    @usableFromInline var storage = GroupOptions.KeyedStorage.memory
     /// The maps as they were before ``Work/show``.
     @usableFromInline var hidden: [Any] = []
 
@@ -123,20 +124,24 @@ public struct KeyedMapVisit {
     public mutating func visit<Key, Value>(_ map: inout KeyedMap<Key, Value>, named name: String) {
         switch work {
         case .count:
-            count += chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }
+            count += chosen.reduce(0) { $0 + map.entries.count(in: $1) }
             total += map.entries.count
         case .copy, .take, .remove: extract(from: &map.entries, named: name)
-        case .show: show(in: &map.entries)
-        case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
+        case .show:
+            hidden.append(map.entries)
+            map.entries.showOnly(chosen)
+        case .showAll: if let all = hidden.removeFirst() as? KeyedEntries<Key, Value> { map.entries = all }
         case .save: hidden.append(map.entries)
         case .check: if isComplete { check(map.entries, named: name) }
-        case .protect: map.shardLog = shardLog
+        case .protect:
+            map.shardLog = shardLog
+            map.entries.move(to: storage)
         case .capture: capture(map, named: name)
-        case .decode: map.entries = ReplicatedMap()
+        case .decode: map.entries = KeyedEntries()
         case .insert: if decoded?.name == name { insertDecoded(into: &map.entries) }
         }
         add(named: name) { try map.add(from: &$0) }
-        if work == .decode, !map.entries.isEmpty { decoded = (name, map.entries) }
+        if work == .decode, map.entries.count > 0 { decoded = (name, map.entries) }
     }
 
     @inlinable
@@ -148,24 +153,22 @@ public struct KeyedMapVisit {
     }
 
     @inlinable
-    mutating func insertDecoded<Key, Value>(into map: inout ReplicatedMap<Key, Value>) {
-        guard let entries = decoded?.entries as? ReplicatedMap<Key, Value> else { return }
-        for (digest, key, value) in (0..<entries.count).map(entries.entry) {
+    mutating func insertDecoded<Key, Value>(into map: inout KeyedEntries<Key, Value>) {
+        guard let entries = decoded?.entries as? KeyedEntries<Key, Value> else { return }
+        for (digest, key, value) in (0..<entries.count).map(entries.memory.entry) {
             if map.insert(value, for: key, digest: digest) { count += 1 }
         }
     }
 
     @inlinable
-    mutating func extract<Key: ShardKey, Value>(from map: inout ReplicatedMap<Key, Value>, named name: String) {
+    mutating func extract<Key: ShardKey, Value>(from map: inout KeyedEntries<Key, Value>, named name: String) {
         if let entriesByMap { entriesLeft = entriesByMap[name, default: 0] }
         let entriesBefore = entriesLeft
         let stopBytes = if case .stopAbove(let bytes) = sizeLimit { bytes } else { Int.max }
         var writer = WireWriter(limit: stopBytes)
         for digests in chosen {
-            let ranks = map.ranks(ofDigests: digests)
-            var rank = ranks.lowerBound
-            for _ in ranks {
-                let (digest, key, value) = map.entry(at: rank)
+            var cursor = map.cursor(in: digests)
+            while let (digest, key, value) = map.next(&cursor) {
                 guard entriesLeft > 0, writer.count < bytesLeft else {
                     stop(at: digest)
                     break
@@ -175,7 +178,7 @@ public struct KeyedMapVisit {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
                     try checkSize(ofEntryAt: start, in: writer)
                     entriesLeft -= 1
-                    if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
+                    if work != .copy { map.remove(key, digest: digest, at: &cursor) }
                 } catch {
                     writer.truncate(to: start)
                     // The encoding has failed at the limit. Or the entry cannot be encoded, which the work without a limit will tell.
@@ -185,7 +188,6 @@ public struct KeyedMapVisit {
                         break
                     }
                     failure = error
-                    rank += 1
                 }
             }
         }
@@ -199,19 +201,20 @@ public struct KeyedMapVisit {
     }
 
     @inlinable
-    mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
+    mutating func check<Key: ShardKey, Value>(_ map: KeyedEntries<Key, Value>, named name: String) {
         let triesValues = !(Value.self is any AlwaysDecodable.Type)
         if !triesValues { isOfService = true }
         guard triesValues || spareMemoryBytes < .max else { return }
-        for rank in chosen.map(map.ranks(ofDigests:)).joined() where isComplete {
-            let (_, key, value) = map.entry(at: rank)
-            checkEntry(of: "\(key)", in: name) { writer in
-                try KeyedMap<Key, Value>.write((key, value), to: &writer)
-            } read: { reader in
-                _ = try reader.read(Key.self)
-                guard triesValues else { return }
-                _ = try reader.read(Value.self)
-                try reader.finish()
+        for var cursor in chosen.map(map.cursor(in:)) {
+            while isComplete, let (_, key, value) = map.next(&cursor) {
+                checkEntry(of: "\(key)", in: name) { writer in
+                    try KeyedMap<Key, Value>.write((key, value), to: &writer)
+                } read: { reader in
+                    _ = try reader.read(Key.self)
+                    guard triesValues else { return }
+                    _ = try reader.read(Value.self)
+                    try reader.finish()
+                }
             }
         }
     }
@@ -230,20 +233,6 @@ public struct KeyedMapVisit {
             let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
             obstacle = MoveCheck.Obstacle(map: map, key: quotedKey(), reason: reason)
             isComplete = false
-        }
-    }
-
-    /// Keeps the chosen entries, by adding those or by removing the others, whichever are fewer.
-    @inlinable
-    mutating func show<Key, Value>(in map: inout ReplicatedMap<Key, Value>) {
-        let all = map
-        hidden.append(all)
-        let shown = RangeSet(chosen.map(all.ranks(ofDigests:)))
-        let isFew = shown.ranges.reduce(0) { $0 + $1.count } < all.count / 2
-        if isFew { map = ReplicatedMap() }
-        for rank in (isFew ? shown : RangeSet(0..<all.count).subtracting(shown)).ranges.joined() {
-            let (digest, key, value) = all.entry(at: rank)
-            map[key, digest: digest] = isFew ? .some(value) : nil
         }
     }
 

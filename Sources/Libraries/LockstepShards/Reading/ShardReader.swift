@@ -14,7 +14,7 @@ public struct ShardReader<Replica: ReplicatedActor, Key, Value> where Replica.Sh
 
     /// Creates a reader without shards.
     ///
-    /// - Parameter lookUp: Returns the value of a key. It must read no other state, and must not use `context`.
+    /// - Parameter lookUp: Returns the value of a key. It must read no other state, and must use neither `context` nor the disk.
     public init(_ lookUp: @escaping (Key, isolated Replica) -> Value) {
         unchecked = unsafeBitCast(Isolated(lookUp: lookUp), to: Unchecked.self)
     }

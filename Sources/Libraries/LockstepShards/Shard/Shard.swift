@@ -79,6 +79,7 @@ public final class Shard {
     /// The name of the sharded actor, and this shard's index; nil unless the actor is hosted in shards.
     @exclusivity(unchecked) var place: (family: GroupID, index: Int)?
     private(set) var tuning = ShardTuning()
+    private(set) var storage = GroupOptions.KeyedStorage.memory
     private(set) var keyedMaps = KeyedMapList()
     /// The numbers of the methods that name keys. The schema is only made if they are needed.
     private(set) lazy var keyedMethods = numbers { $0.keys != nil }
@@ -109,7 +110,8 @@ public final class Shard {
 
     /// Makes an instance of an actor that is one shard of several.
     static func make<Actor: ReplicatedActor>(
-        _ index: Int, of family: GroupID, _ tuning: ShardTuning, in system: LockstepSystem,
+        _ index: Int, of family: GroupID, _ tuning: ShardTuning, storage: GroupOptions.KeyedStorage,
+        in system: LockstepSystem,
         memberMemory: MemberMemory? = nil,
         _ make: (LockstepSystem) throws -> Actor
     ) throws -> Actor where Actor.Sharded: ShardedHandle<Actor> {
@@ -120,6 +122,7 @@ public final class Shard {
             let shard = Actor.Sharded.shardOf(actor)
             shard.place = (family, index)
             shard.tuning = tuning
+            shard.storage = storage
             shard.memberMemory = memberMemory
             shard.keyedMaps = Actor.Sharded.keyedMaps
             shard.schema = { Actor.schema }
@@ -315,6 +318,7 @@ public final class Shard {
 
     /// Adds the shard's state to a snapshot of its actor.
     public func writeState(to writer: inout StateWriter) {
+        guard !writer.takesOnlyStoredMaps else { return }
         writer.write(state, named: Self.stateName)
         writer.write(outcomes, named: Self.outcomesName)
         work.visitState(with: &writer)

@@ -53,6 +53,7 @@ struct ShardUpdate {
     func protectMaps() {
         var work = KeyedMapVisit(.protect)
         work.shardLog = shard.log
+        work.storage = shard.storage
         visit(work)
     }
 

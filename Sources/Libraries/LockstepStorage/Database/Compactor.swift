@@ -17,7 +17,7 @@ final class Compactor: Sendable {
         var hasSmallBlobFiles = false
     }
 
-    private let database: RocksDatabase
+    let database: RocksDatabase
     /// Nil if there was no write. A former process may have removed rows.
     private let writes: Mutex<Writes?>
     private let last = Mutex((end: Int64.min, duration: Int64(0)))

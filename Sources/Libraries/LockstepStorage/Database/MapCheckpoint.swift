@@ -12,13 +12,16 @@ final class MapCheckpoint: DatabaseCheckpoint {
         let form: RowForm
         let formerForms: [RowForm]
         let writeSums: WriteSums?
+        let counts: SlotCounts?
 
         /// Returns the rows for a release with a form. Throws if that release cannot read them.
         func rows(in database: MapDatabase, as present: RowForm) throws -> Rows {
             let others = table == nil ? [] : (formerForms + [form]).filter { $0 != present }
             try others.forEach(present.checkReads)
-            return Rows(
+            var rows = Rows(
                 try table.map(database.table), formerForms: others, writeSums: form == present ? writeSums : nil)
+            rows.counts = counts
+            return rows
         }
     }
 

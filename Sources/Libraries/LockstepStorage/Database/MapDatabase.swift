@@ -15,7 +15,10 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     private static let replayBytesMax = 128 << 20
 
     private let site: DatabaseSite
-    private let memory: StorageMemory
+    let cache = RowCache()
+    private let changes = StorageMemory.Share(of: .changes)
+    /// The nanoseconds that the actor has spent on writes, in which it waits for slow flushes and compactions too.
+    private let writeTime = Atomic<Int64>(0)
     /// Nil until the first row is written.
     private var writer: TableWriter?
     private let compactor = AtomicLazyReference<Compactor>()
@@ -27,13 +30,13 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     init(_ site: DatabaseSite) throws {
         self.site = site
-        memory = StorageMemory(totalBytes: site.memoryBytes)
+        StorageMemory.limit(toBytes: site.memoryBytes)
         if !site.files.isEmpty { _ = try reportingFailure(openWriter) }
     }
 
     private func openWriter() throws -> TableWriter {
         if let writer { return writer }
-        let opened = try TableWriter(site, memory)
+        let opened = try TableWriter(site, cache)
         writer = opened
         _ = compactor.storeIfNil(opened.compactor)
         return opened
@@ -61,13 +64,13 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     func endEntry(of maps: [StoredProperty], viewIndex: UInt64?) {
         var bytes = 0
         for map in maps {
-            map.owner.box.rows.withLock { rows in
+            map.box.rows.withLock { rows in
                 rows.endEntry(viewIndex: viewIndex)
                 bytes += rows.changedBytes
             }
         }
         let isDue = bytes >= Self.changedBytesMax && checkpointProgress.wait(timeout: .now()) == .success
-        if isDue || bytes >= memory.bufferBytes { writeOrAbandon(maps) }
+        if isDue || bytes >= changes.limit(using: bytes) { writeOrAbandon(maps) }
         replay.reads += recentReads.exchange(0, ordering: .relaxed)
         if replay.reads > Self.replayReadsMax || replay.bytes > Self.replayBytesMax { site.requestSnapshot() }
     }
@@ -77,10 +80,11 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
         for (map, rows) in zip(maps, writeOrAbandon(maps)) {
             let reference = MapCheckpoint.Reference(
                 table: rows.table?.id.number, form: map.owner.form, formerForms: rows.formerForms,
-                writeSums: rows.writeSums)
+                writeSums: rows.writeSums, counts: rows.counts)
             references[map.name] = rows.unstorableError.map { .failure($0) } ?? .success(reference)
         }
         replay = (0, 0)
+        writer?.memtable.note(using: 0)
         let checkpoint = MapCheckpoint(of: self, references) { [self, database = writer?.database] in
             try database.map(writeCheckpoint)
         }
@@ -103,7 +107,12 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     @discardableResult
     private func writeOrAbandon(_ maps: [StoredProperty]) -> [Rows] {
-        do { return try write(maps.map(\.owner.box), dropsOthers: true) } catch { abandon(because: error) }
+        let start = now()
+        defer { writeTime.add(now() - start, ordering: .relaxed) }
+        changes.note(using: 0)
+        do {
+            return try write(maps.map(\.box), dropsOthers: true)
+        } catch { abandon(because: error) }
     }
 
     /// Gives each map a table of its own with all its rows, and returns the new rows of the maps.
@@ -138,6 +147,12 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     // MARK: - From any thread
 
+    var gauges: NodeStatus.GaugeTable? {
+        compactor.load().map {
+            .storage(of: $0.database, cache, writeTime: .nanoseconds(writeTime.load(ordering: .relaxed)))
+        }
+    }
+
     func compact(isDiskTight: Bool, freeBytes: Int) throws -> Bool {
         try reportingFailure { try compactor.load()?.compact(isDiskTight: isDiskTight, freeBytes: freeBytes) ?? false }
     }
@@ -166,6 +181,8 @@ extension Rows {
 }
 
 extension StoredProperty {
+    fileprivate var box: RowsBox { map.rowsObject as? RowsBox ?? owner.box }
+
     fileprivate var owner: any RowsOwner {
         guard let owner = map as? any RowsOwner else { preconditionFailure("a stored map must be of this module") }
         return owner

@@ -8,32 +8,44 @@ final class TableWriter {
     private static let batchBytes = 128 << 10
     /// A scan passes each tombstone, and only a compaction of files drops tombstones.
     private static let memtableRemovalsMax = 16_384
+    /// The node's budget of disk space sees only files, so the memtables must stay within its margin.
+    private static let freeBytesPerMemtableByte = 32
 
     let database: RocksDatabase
     let compactor: Compactor
     private let site: DatabaseSite
-    private let memory: StorageMemory
+    private let cache: RowCache
+    let memtable = StorageMemory.Share(of: .memtables)
     private let batch = RocksBatch()
     /// The present revision of each table, by its number.
     private(set) var revisions: [UInt64: Int] = [:]
     private var listed: Set<UInt64>
 
-    init(_ site: DatabaseSite, _ memory: StorageMemory) throws {
+    init(_ site: DatabaseSite, _ cache: RowCache) throws {
         database = try RocksDatabase(in: ScratchFolder(for: site), isNew: site.files.isEmpty)
         compactor = Compactor(database, isNew: site.files.isEmpty)
         self.site = site
-        self.memory = memory
+        self.cache = cache
         listed = try RocksSnapshot(of: database).value(for: Self.listKey).map { try WireReader.value(in: $0) } ?? []
-        for number in listed { revisions[number] = 0 }
+        for number in listed { begin(Table.ID(number: number)) }
+    }
+
+    private func begin(_ table: Table.ID) {
+        revisions[table.number] = table.revision
+        cache.begin(table)
     }
 
     /// Writes the changes of some rows into their own table, which must be at its present revision.
     func update(_ table: Table.ID, with rows: Rows) throws -> Table.ID {
         guard rows.changedBytes > 0 else { return table }
+        let next = Table.ID(number: table.number, revision: table.revision + 1)
+        begin(next)
         let prefix = table.prefix
         var removals = 0
         for (key, change) in rows.changes {
-            if case .encoded(let value)? = change.value {
+            let value = try change.value?.bytes
+            cache.noteWrite(value, for: key, in: next)
+            if let value {
                 batch.put(value, for: prefix + key.bytes)
             } else {
                 batch.remove(prefix + key.bytes)
@@ -42,8 +54,7 @@ final class TableWriter {
             if batch.byteCount >= Self.batchBytes { try flush() }
         }
         compactor.noteWrite(removals: removals)
-        revisions[table.number] = table.revision + 1
-        return Table.ID(number: table.number, revision: table.revision + 1)
+        return next
     }
 
     /// Writes all rows into a new table.
@@ -51,10 +62,10 @@ final class TableWriter {
         let table = Table.ID()
         var scan = RowScan(rows)
         while let row = try scan.next() {
-            if case .encoded(let value) = row.value { batch.put(value, for: table.prefix + row.key.bytes) }
+            if let value = try row.value.bytes { batch.put(value, for: table.prefix + row.key.bytes) }
             if batch.byteCount >= Self.batchBytes { try flush() }
         }
-        revisions[table.number] = table.revision
+        begin(table)
         return table
     }
 
@@ -64,6 +75,7 @@ final class TableWriter {
             let table = Table.ID(number: number)
             batch.remove(from: table.prefix, before: table.end)
             revisions[number] = nil
+            cache.forget(table)
             compactor.noteWrite(dropsTable: true)
         }
         if exchange(&listed, with: numbers) != numbers {
@@ -80,9 +92,11 @@ final class TableWriter {
     private func flush() throws {
         try batch.write(to: database)
         let freeBytes = site.isWritable ? site.directory.space?.freeBytes : nil
-        let isFull = database[.memtableBytes] >= memory.memtableBytes(onDiskWithFree: freeBytes)
+        let bytes = database[.memtableBytes]
+        let isFull = bytes >= memtable.limit(using: bytes, bound: (freeBytes ?? .max) / Self.freeBytesPerMemtableByte)
         guard isFull || database[.memtableRemovals] >= Self.memtableRemovalsMax else { return }
         try database.beginFlush()
+        memtable.note(using: 0)
         site.noteGrowth()
     }
 }

@@ -12,6 +12,9 @@ final class RocksDatabase: @unchecked Sendable {
         case tableBytes = "rocksdb.live-sst-files-size"
         case blobBytes = "rocksdb.live-blob-file-size"
         case blobGarbageBytes = "rocksdb.live-blob-file-garbage-size"
+        case blockCacheBytes = "rocksdb.block-cache-usage"
+        case pendingCompactionBytes = "rocksdb.estimate-pending-compaction-bytes"
+        case runningCompactions = "rocksdb.num-running-compactions"
         case memtableRemovals = "rocksdb.num-deletes-active-mem-table"
         case memtableBytes = "rocksdb.cur-size-active-mem-table"
     }

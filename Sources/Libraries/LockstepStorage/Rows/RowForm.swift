@@ -12,14 +12,14 @@ struct RowForm: Codable, Sendable, Equatable {
     /// A text that differs between forms.
     let fingerprint: String
 
-    static func of<Key, Value>(_ type: StoredMap<Key, Value>.Type) -> RowForm {
+    static func of<Map: RowsOwner>(_ type: Map.Type) -> RowForm {
         if let form = known.withLock({ $0[ObjectIdentifier(type)] }) { return form }
         let describer = TypeDescriber()
-        let name = describer.describe(Value.self)
+        let name = describer.describe(Map.Value.self)
         var value = ActorSchema(type: "StoredMap", methods: [], properties: ["value": name], types: describer.shapes)
         value.caseNames = describer.caseNames
         let hash = StateHasher.digest { try $0.write(value) }
-        let form = RowForm(key: Key.storedKeyForm, value: value, fingerprint: String(hash, radix: 16))
+        let form = RowForm(key: Map.keyForm, value: value, fingerprint: String(hash, radix: 16))
         known.withLock { $0[ObjectIdentifier(type)] = form }
         return form
     }

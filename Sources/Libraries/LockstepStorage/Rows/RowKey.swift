@@ -10,6 +10,22 @@ struct RowKey: Comparable, Codable, WireCodable, Sendable {
 
     func write(to writer: inout WireWriter) throws { try writer.write(bytes) }
 
+    /// Returns the hash of a write for the audit. The value is nil for a removal.
+    func hash(with value: (some Encodable)?) -> UInt64 {
+        StateHasher.digest { writer in
+            try write(to: &writer)
+            if let value { try writer.write(value) }
+        }
+    }
+
+    func decoded<Key: StoredKey>() throws -> Key {
+        var rest = bytes[...]
+        guard let key = Key(storedKey: &rest), rest.isEmpty else {
+            throw LockstepError.undecodable(Key.self, because: "the key is invalid")
+        }
+        return key
+    }
+
     /// The least key above this key.
     var successor: RowKey { RowKey(bytes + [0]) }
 

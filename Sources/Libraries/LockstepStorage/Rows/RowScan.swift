@@ -24,7 +24,7 @@ struct RowScan {
         ranks = rows.changes.rank(of: range.start)..<end
     }
 
-    mutating func next() throws -> (key: RowKey, value: Rows.Value)? {
+    mutating func next() throws -> (key: RowKey, value: RowValue)? {
         while true {
             if case .unread(let last) = stored { stored = try readRow(after: last) }
             let change = (range.isReversed ? ranks.last : ranks.first).map { rows.changes[rank: $0] }

@@ -3,16 +3,10 @@ import Synchronization
 
 /// The encoded entries of a stored map: recent changes in memory, over a table that never changes.
 struct Rows: Sendable {
-    enum Value: Sendable {
-        case encoded([UInt8])
-        /// A value that cannot be encoded and decoded again. It stays in memory, and snapshots fail until it is replaced.
-        case unstorable(any Sendable, any Error)
-    }
-
     /// The last write of a key. The tree encodes a change only to hash it.
     struct Change: Codable, WireCodable, Sendable {
         /// Nil for a removal.
-        var value: Value?
+        var value: RowValue?
         let hash: UInt64
         var update: UInt64 = 0
 
@@ -33,10 +27,14 @@ struct Rows: Sendable {
     private(set) var formerForms: [RowForm] = []
     /// Nil unless the map is a property of a durable actor.
     var writeSums: WriteSums?
+    /// The number of rows, which their map keeps up to date; nil if the map does not count. A map that is not keyed has only slot 0.
+    var counts: SlotCounts?
+    /// The row that was last found by its rank. A walk by ranks goes on from there.
+    var bookmark: (rank: Int, key: RowKey)?
     /// A number that is new in each update.
     private var update: UInt64 = 0
 
-    init() {}
+    init(isCounted: Bool = false) { counts = isCounted ? SlotCounts() : nil }
 
     init(_ table: Table?, formerForms: [RowForm], writeSums: WriteSums?) {
         self.table = table
@@ -59,14 +57,22 @@ struct Rows: Sendable {
         return nil
     }
 
-    func value(for key: RowKey) throws -> Value? {
+    func value(for key: RowKey) throws -> RowValue? {
         if let change = changes[key] { return change.value }
-        return try table?.value(for: key).map(Value.encoded)
+        return try table?.value(for: key).map(RowValue.encoded)
+    }
+
+    /// Returns nil if the answer would need the disk.
+    func cachedValue(for key: RowKey) -> RowValue?? {
+        if let change = changes[key] { return .some(change.value) }
+        guard let table else { return .some(nil) }
+        return table.cachedValue(for: key).map { $0.map(RowValue.encoded) }
     }
 
     /// Sets or removes the value of a key, and reads nothing from the disk.
-    mutating func set(_ value: Value?, for key: RowKey, hash: UInt64) {
-        let needsChange = value != nil || writeSums != nil
+    mutating func set(_ value: RowValue?, for key: RowKey, hash: UInt64) {
+        bookmark = nil
+        let needsChange = value != nil || writeSums != nil || table != nil
         let change = needsChange ? Change(value: value, hash: hash, update: update) : nil
         let former = exchange(&changes[key], with: change)
         changedBytes += Self.bytes(of: change, key) - Self.bytes(of: former, key)
@@ -79,6 +85,7 @@ struct Rows: Sendable {
         guard let change else { return 0 }
         return switch change.value {
         case .encoded(let value)?: changeBytes + key.bytes.count + value.count
+        case .unencoded(_, let bytes)?: changeBytes + key.bytes.count + bytes
         case .unstorable?: 0
         case nil: changeBytes + key.bytes.count
         }
@@ -112,10 +119,10 @@ final class RowsBox: Sendable {
     init(_ rows: Rows) { self.rows = Mutex(rows) }
 
     var value: Rows { rows.withLock { $0 } }
-}
 
-/// A stored map of any types.
-protocol RowsOwner: StoredCollection {
-    var box: RowsBox { get }
-    var form: RowForm { get }
+    /// Changes the rows of one map.
+    static func change(_ box: inout RowsBox, _ body: (inout Rows) -> Void) {
+        if !isKnownUniquelyReferenced(&box) { box = RowsBox(box.value) }
+        box.rows.withLock { body(&$0) }
+    }
 }

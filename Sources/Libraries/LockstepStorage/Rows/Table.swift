@@ -19,9 +19,19 @@ struct Table: Sendable {
     let snapshot: RocksSnapshot
 
     func value(for key: RowKey) throws -> [UInt8]? {
+        if let cached = cachedValue(for: key) {
+            // A replay has a cold cache, but reads many such rows only once.
+            database.noteRead(costing: 1)
+            return cached
+        }
         database.noteRead(costing: Self.seekCost)
-        return try snapshot.value(for: id.prefix + key.bytes)
+        let value = try snapshot.value(for: id.prefix + key.bytes)
+        database.cache.noteRead(value, for: key, in: id)
+        return value
     }
+
+    /// Returns nil if the answer would need RocksDB.
+    func cachedValue(for key: RowKey) -> [UInt8]?? { database.cache.value(for: key, in: id) }
 
     /// Returns nil for an empty range.
     func cursor(in range: RowRange) -> RocksSnapshot.Cursor? {

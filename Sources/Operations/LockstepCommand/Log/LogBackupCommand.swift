@@ -25,6 +25,12 @@ struct LogBackupCommand: ParsableCommand {
     @Option(help: "The directory to write the backup to. It must be new or empty.")
     var to: String
 
+    @Option(
+        help: ArgumentHelp(
+            "An earlier backup of this node, on the same file system as the new backup. Unchanged files of rows become hard links instead of copies. Each backup stays complete by itself.",
+            valueName: "directory"))
+    var base: String?
+
     func run() throws {
         let owner = try LogCommand.open(directory).manifest.owner
         guard NodeConfiguration.isName(owner.node) else {
@@ -39,7 +45,7 @@ struct LogBackupCommand: ParsableCommand {
         }
         // A running node deletes files, which the copy can still read if it has opened them first.
         OpenFiles.raiseLimit()
-        try LogCommand.copy(to: to) { copy in
+        try LogCommand.copy(to: to, after: base.map(Self.openBackup)) { copy in
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)
                 var manifest = Manifest(owner: owner, identity: .random(in: 1 ... .max))
@@ -54,6 +60,14 @@ struct LogBackupCommand: ParsableCommand {
             throw ProgramExit(code: 2)
         }
         Terminal.write("The backup in \"\(to)\" is complete and verified.\n\(backup.summary)")
+    }
+
+    private static func openBackup(_ path: String) throws -> LogStore {
+        let store = try LogCommand.open(path)
+        guard store.manifest.backupTime != nil else {
+            throw ProgramFailure("--base is \"\(path)\", which is a data directory. Name an earlier backup.")
+        }
+        return store
     }
 
     /// Copies again as long as each attempt finds other damage, because a running node has freed another file. Real damage

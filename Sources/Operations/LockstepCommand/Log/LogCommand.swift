@@ -41,8 +41,17 @@ struct LogCommand: ParsableCommand {
     }
 
     /// Fills a new directory. The error of a failed copy also names the files that it leaves.
-    static func copy(to path: String, _ fill: (DirectoryCopy) throws -> Void) throws {
-        let copy = try DirectoryCopy(on: LocalDisk(path))
+    static func copy(to path: String, after base: LogStore? = nil, _ fill: (DirectoryCopy) throws -> Void) throws {
+        var copy = try DirectoryCopy(on: LocalDisk(path))
+        let line = ProgressLine()
+        defer { line.clear() }
+        copy.base = base
+        copy.noteProgress = { progress in
+            switch progress {
+            case .copying(let done, let total): line.show("Copying: \(done >> 20) of \(total >> 20) MiB")
+            case .verifying: line.show("Verifying the copy")
+            }
+        }
         do { try fill(copy) } catch {
             throw ProgramFailure("\(error)\nThe copy in \"\(path)\" is unfinished: remove it before you try again.")
         }

@@ -101,11 +101,13 @@ struct LocalStore {
             "monitoring": command.monitoringAddress.map { NodeAddress($0.host, port: $0.port + index).description },
             "parent": "\(getpid())",
         ]
+        let flags = command.onDisk ? ["--on-disk"] : []
         let settings = [
             "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=\(Self.name(ofNode: index))", "LOCKSTEP_EXPECTING=\(count)",
         ]
         return try ChildProcess(
             "/usr/bin/env",
-            settings + [program, "store"] + options.compactMap { name, value in value.map { "--\(name)=\($0)" } })
+            settings + [program, "store"] + flags
+                + options.compactMap { name, value in value.map { "--\(name)=\($0)" } })
     }
 }

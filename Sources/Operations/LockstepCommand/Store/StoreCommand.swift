@@ -12,6 +12,7 @@ import LockstepLog
 import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
+import LockstepStorage
 import LockstepStore
 import LockstepStreams
 import Logging
@@ -70,9 +71,15 @@ struct StoreCommand: AsyncParsableCommand {
     )
     var replicas: Int?
 
+    @Flag(
+        help:
+            "Keep the keys on disk, so that they need not fit into memory. Give it to all nodes. A directory keeps this choice for good."
+    )
+    var onDisk = false
+
     @Option(
         help: ArgumentHelp(
-            "The most bytes that the files of 'lockstep mount' may take. By default the size of the last start, or 1GiB.",
+            "The most bytes that the files of 'lockstep mount' may take. By default the size of the last start, or 1024GiB.",
             valueName: "size"), transform: Formats.size.value)
     var filesSize: Int?
 
@@ -188,8 +195,10 @@ struct StoreCommand: AsyncParsableCommand {
         guard configuration.role != .witness else { return try await node.run() }
         try await hostCoordination(on: node)
         let replicas = try remembered(replicas, as: "replicas")
+        var options = GroupOptions(durability: .everyMember)
+        if try remembered(onDisk ? 1 : nil, as: "on-disk") != nil { options.keyedStorage = .disk }
         let namespace = try await node.namespace(
-            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
+            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone, options: options)
         let streams = kafkaPort == nil ? nil : try await node.streams()
         let files = try await hostFiles(on: node)
         var settings = server
@@ -241,8 +250,7 @@ struct StoreCommand: AsyncParsableCommand {
         let share = LocalDisk(directory).space.map { $0.totalBytes / 16 + 1 } ?? .max
         let history = try remembered(filesHistory, as: "files-history") ?? min(2 << 30, share)
         var options = GroupOptions(durability: .everyMember)
-        // Each snapshot writes all files again, which takes the disk from the writers.
-        options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))
+        options.snapshots.logBytes = min(options.snapshots.logBytes, max(1 << 20, history / 4))
         options.snapshots.retention = .bytes(history)
         return try await node.files(options: options)
     }

@@ -1,9 +1,16 @@
-import Lockstep
-import LockstepCollections
+import LockstepStorage
 
 /// The contents of all files, by the number of the content and the index of the block. Missing blocks, and the bytes after a short
 /// block, are zeros.
-typealias Blocks = ReplicatedSortedMap<NumberPair, [UInt8]>
+typealias Blocks = SummarizedMap<NumberPair, BlockSize>
+
+/// The length of a block, which is known without reading the block.
+@Wire
+struct BlockSize: Codable, ValueSummary {
+    let bytes: Int
+
+    init(of block: [UInt8]) { bytes = block.count }
+}
 
 extension Blocks {
     /// The size of a block. A small write hashes its whole block, and a large write pays for each block in the map.
@@ -41,7 +48,7 @@ extension Blocks {
     func growth(byWriting range: Range<Int>, of content: UInt64) -> Int {
         var growth = 0
         for (start, piece) in Self.pieces(of: range) {
-            let storedBytes = self[Self.key(content, at: start)]?.count ?? 0
+            let storedBytes = summaries[Self.key(content, at: start)]?.bytes ?? 0
             growth += Swift.max(0, piece.upperBound - storedBytes)
         }
         return growth
@@ -50,7 +57,7 @@ extension Blocks {
     mutating func write(_ bytes: Blob, at offset: Int, of content: UInt64) {
         for (start, piece) in Self.pieces(of: offset..<offset + bytes.count) {
             let key = Self.key(content, at: start)
-            let old = self[key] ?? []
+            let old = piece.count < Self.blockBytes ? self[key] ?? [] : []
             let first = start + piece.lowerBound - offset
             // A block that grew in place would take up to twice its size.
             var block: [UInt8] = []
@@ -68,15 +75,14 @@ extension Blocks {
     mutating func cut(_ content: UInt64, at offset: Int, blocksMax: Int = .max) -> Int {
         let first = Self.key(content, at: offset)
         var removedBytes = 0
-        for key in self[first.onward].prefix(blocksMax).map(\.key) {
-            let block = removeValue(forKey: key) ?? []
-            let kept = block.prefix(key == first ? offset % Self.blockBytes : 0)
-            if !kept.isEmpty { self[key] = Array(kept) }
-            removedBytes += block.count - kept.count
+        for (key, size) in summaries[first.onward].prefix(blocksMax) {
+            let keptBytes = key == first ? min(size.bytes, offset % Self.blockBytes) : 0
+            self[key] = keptBytes > 0 ? self[key].map { Array($0.prefix(keptBytes)) } : nil
+            removedBytes += size.bytes - keptBytes
         }
         return removedBytes
     }
 
     /// Returns true if a content has any block.
-    func has(_ content: UInt64) -> Bool { !self[NumberPair(content, 0).onward].isEmpty }
+    func has(_ content: UInt64) -> Bool { !summaries[NumberPair(content, 0).onward].isEmpty }
 }

@@ -1,5 +1,6 @@
 import Lockstep
 import LockstepCollections
+import LockstepStorage
 
 /// The replicated state of a file system. Each operation of a mount, and each call of ``Files``, is one method.
 ///
@@ -12,11 +13,11 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     private static let rootUser: UInt32 = 0
 
     /// The files, directories and symbolic links, by their inode numbers.
-    private var inodes: ReplicatedMap<UInt64, Inode> = [Location.root: FileTree.emptyRoot]
+    private var inodes = FileTree.firstInodes
     /// The entries of all directories.
-    private var links = ReplicatedMap<Name, Link>()
+    private var links = StoredMap<Name, Link>()
     /// The names of ``links`` by their directories and positions, in the order in which they are listed.
-    private var listings = ReplicatedSortedMap<NumberPair, [UInt8]>()
+    private var listings = StoredMap<NumberPair, [UInt8]>()
     private var blocks = Blocks()
     /// The open files by their handles, which the clients choose at random.
     private var openFiles = ReplicatedMap<UInt64, OpenFile>()
@@ -39,13 +40,18 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Each method that changes a name or an attribute must first be admitted by the leases.
     private var leases = ReadLeases()
 
-    private static var emptyRoot: Inode {
+    private var fileCount: Int { (inodes.entryCount ?? 0) - orphans.count }
+
+    /// The inodes of a new file system, which has only its root.
+    private static var firstInodes: StoredMap<UInt64, Inode> {
         let never = Timestamp(nanoseconds: 0)
         // As in /tmp, every user may create files, and may remove only their own.
         let attributes = FileAttributes(
             id: Location.root, mode: FileAttributes.Kind.directory.rawValue | 0o1777, user: 0, group: 0, linkCount: 2,
             accessed: never, modified: never, changed: never)
-        return Inode(attributes: attributes, content: 0, parent: Location.root)
+        var inodes = StoredMap<UInt64, Inode>(countingEntries: true)
+        inodes[Location.root] = Inode(attributes: attributes, content: 0, parent: Location.root)
+        return inodes
     }
 
     // MARK: - Paths
@@ -149,7 +155,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     }
 
     @Query package distributed func usage() -> FileUsage {
-        FileUsage(capacity: capacity, usedBytes: usedBytes, fileCount: inodes.count - orphans.count)
+        FileUsage(capacity: capacity, usedBytes: usedBytes, fileCount: fileCount)
     }
 
     /// Returns the epoch of a new read lease; nil if the tree is being changed.
@@ -563,7 +569,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         var table = NodeStatus.GaugeTable.files
         table.add(
             [],
-            values: [inodes.count - orphans.count, usedBytes, capacity, openFiles.count, locks.count].map(Double.init))
+            values: [fileCount, usedBytes, capacity, openFiles.count, locks.count].map(Double.init))
         return [table]
     }
 
@@ -573,7 +579,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         /// Returns a sentence for each broken invariant. The query goes through the whole state, so a release build does not offer it to clients.
         @Query distributed func checkInvariants() -> [String] {
             FileTreeInvariants(
-                inodes: inodes, links: links, listings: listings, blocks: blocks, openFiles: openFiles, locks: locks,
+                inodes: .init(inodes), links: .init(links), listings: .init(listings), blocks: blocks,
+                openFiles: openFiles, locks: locks,
                 orphans: orphans, usedBytes: usedBytes, orphanBytes: orphanBytes
             ).violations()
         }

@@ -1,5 +1,6 @@
 import Lockstep
 import LockstepCollections
+import LockstepStorage
 
 /// A copy of the state of a ``FileTree``, with the rules that the state obeys after every update. It checks what `fsck` checks on a disk.
 struct FileTreeInvariants {
@@ -70,7 +71,7 @@ struct FileTreeInvariants {
         for (id, inode) in inodes {
             if !contents.insert(inode.content).inserted { violations.append("File \(id) shares its content.") }
             var storedBytes = 0
-            for (key, block) in blocks[NumberPair(inode.content, 0).onward] {
+            for (key, block) in blocks.values[NumberPair(inode.content, 0).onward] {
                 storedBytes += block.count
                 let end = Int(key.second) * Blocks.blockBytes + block.count
                 if block.count > Blocks.blockBytes || end > inode.attributes.size {

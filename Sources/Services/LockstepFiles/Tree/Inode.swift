@@ -25,7 +25,7 @@ struct Inode: Codable, Sendable {
 
     /// The bytes that the file counts against the capacity.
     var charge: Int {
-        // The links of a directory are not names of its own, and a file without a name still takes the memory of its inode.
+        // The links of a directory are not names of its own, and a file without a name still takes the space of its inode.
         let names = isDirectory ? 1 : max(1, attributes.linkCount)
         return attributes.storedBytes + names * FileUsage.bytesPerName
     }

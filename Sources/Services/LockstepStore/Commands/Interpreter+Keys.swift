@@ -174,7 +174,8 @@ extension Interpreter {
             case .set(let set): set.numbers.prefix(sampled).map { 64 + $0.key.count }
             case .hash(let hash): hash.fields.prefix(sampled).map { 88 + $0.key.count + $0.value.value.count }
             case .sortedSet(let set): set.scores.prefix(sampled).map { 112 + $0.key.count }
-            case .stream(let stream): stream.entries.prefix(sampled).map { $0.value.reduce(80) { $0 + 24 + $1.count } }
+            case .stream(let stream):
+                stream.entries.prefix(sampled).map { $0.value.strings.reduce(80) { $0 + 24 + $1.count } }
             }
         reply.integer(96 + key.count + sample.reduce(0, +) * value.count / max(1, sample.count))
     }
@@ -227,7 +228,7 @@ extension Interpreter {
 
     /// Replies to a scan of a container. Like Redis, it returns a small container whole, in the order of `small`.
     func scan<Element>(
-        _ map: ReplicatedMap<ByteString, Element>, _ options: ScanOptions, small: () -> [ByteString],
+        _ map: CompactMap<Element>, _ options: ScanOptions, small: () -> [ByteString],
         value: ((Element) -> ByteString)? = nil
     ) {
         // Like Redis with its compact encodings, the first call returns a small container whole.
@@ -235,11 +236,11 @@ extension Interpreter {
         var names = isSmall ? small() : []
         var next: UInt64?
         if !isSmall {
-            next = ScanCursor.walk(map.ranks(ofDigests: options.start ... .max), while: { $0 < options.count }) {
-                map.entry(at: $0).digest
-            } visit: {
-                names.append(map.entry(at: $0).key)
+            let tree = map.unpacked
+            let rest = tree.ranks(ofDigests: options.start ... .max).lazy.map(tree.entry).map {
+                (digest: $0.digest, element: $0.key)
             }
+            next = ScanCursor.walk(rest, while: { $0 < options.count }) { names.append($0) }
         }
         keys.work += 20 * names.count
         let value = options.omitsValues ? nil : value
@@ -250,8 +251,7 @@ extension Interpreter {
 
     fileprivate func listKeys() throws {
         let pattern = Glob(try arguments.next())
-        let ranks = keys.indices(in: try coveredSlots())
-        let entries = AnySequence(keys.entries).dropFirst(ranks.lowerBound.rank).prefix(ranks.count)
+        let entries = keys.entries(at: keys.indices(in: try coveredSlots()))
         reply.strings(entries.compactMap { keys.isLive($0.value) && pattern.matches($0.key) ? $0.key : nil })
     }
 
@@ -277,11 +277,11 @@ extension Interpreter {
         let slots = try coveredSlots()
         let numbers = (0..<Key.databaseCount).flatMap { database in
             keys.inDatabase(database) {
-                let entries = keys.entries[keys.indices(in: slots)]
+                let entries = keys.indices(in: slots)
                 // The first keys stand for all keys. A time to live counts up to two years, so that the sums cannot overflow.
                 let sampled = 256
                 let lifeMax = 1 << 36
-                let sample = entries.prefix(sampled).map(\.value.deadline)
+                let sample = keys.entries(at: entries.prefix(sampled)).map(\.value.deadline)
                 let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, lifeMax) }
                 let estimate = { (sum: Int) in
                     Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count)))

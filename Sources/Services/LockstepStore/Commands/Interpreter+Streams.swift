@@ -148,16 +148,16 @@ struct StreamRead {
 
 extension Interpreter {
     /// An entry of a stream, whose fields are nil if it was deleted.
-    typealias StreamEntry = (key: StreamID, value: [ByteString]?)
+    typealias StreamEntry = (key: StreamID, value: StreamFields?)
 
     func reply(entry: StreamEntry?) {
         guard let entry else { return reply.null() }
         reply.array(2)
         reply.string(entry.key.text)
-        if let fields = entry.value { reply.strings(fields) } else { reply.nullArray() }
+        if let fields = entry.value { reply.strings(fields.strings) } else { reply.nullArray() }
     }
 
-    func reply(entries: some Collection<(key: StreamID, value: [ByteString])>) {
+    func reply(entries: some Collection<(key: StreamID, value: StreamFields)>) {
         reply.array(entries.count)
         for (id, fields) in entries { reply(entry: (id, fields)) }
     }
@@ -216,7 +216,7 @@ extension Interpreter {
                 throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
             }
             stream.addedCount += 1
-            stream.entries[id] = fields
+            stream.entries[id] = StreamFields(fields)
             stream.lastID = id
             if let (producer, token) = identity {
                 stream.receipts[producer] =

@@ -102,7 +102,9 @@ package final class LocalReader {
     /// Returns nil if the key cannot be read here now, and a nil entry if the key is absent.
     private func entry(of key: Key) -> Entry?? {
         let position = owners.isEmpty ? nil : key.keyPosition
-        return shards.value(of: key, at: position ?? key.keyPosition, inShard: position.map(owner(of:)) ?? 0)
+        return shards.value(of: key, at: position ?? key.keyPosition, inShard: position.map(owner(of:)) ?? 0).flatMap {
+            $0
+        }
     }
 
     private func fetch(_ key: Key, into fetched: FetchedEntries) -> Bool {

@@ -11,11 +11,10 @@ extension Keyspace {
     ) rethrows -> KeyPosition? {
         let slots = local.slots(from: start.slot)
         guard !slots.isEmpty else { return start }
-        let ranks = entries.index(from: start).rank..<indices(in: slots).upperBound.rank
-        let next = try ScanCursor.walk(ranks, while: goesOn) { rank in
-            entries[ReplicatedIndex(rank: rank)].key.keyPosition.rawValue
-        } visit: { rank in
-            let (name, entry) = entries[ReplicatedIndex(rank: rank)]
+        let rest = entries.entries(from: start).lazy.map { (digest: $0.key.keyPosition.rawValue, element: $0) }
+        let next = try ScanCursor.walk(
+            rest.prefix { KeyPosition(rawValue: $0.digest).slot < slots.upperBound }, while: goesOn
+        ) { name, entry in
             if isLive(entry) { try visit(name, entry) }
         }
         if let next { return KeyPosition(rawValue: next) }
@@ -41,18 +40,17 @@ enum ScanCursor {
     /// Returns the cursor for a hash, or for the end.
     static func text(of digest: UInt64?) -> ByteString { ByteString(Int((digest ?? 0) >> shift)) }
 
-    /// Visits some ranks in the order of their hashes, and returns the hash at which to go on; nil after the last rank.
-    static func walk(
-        _ ranks: Range<Int>, while goesOn: (Int) -> Bool, digest: (Int) -> UInt64, visit: (Int) throws -> Void
+    /// Visits some elements in the order of their hashes, and returns the hash at which to go on; nil after the last element.
+    static func walk<Element>(
+        _ elements: some Sequence<(digest: UInt64, element: Element)>, while goesOn: (Int) -> Bool,
+        visit: (Element) throws -> Void
     ) rethrows -> UInt64? {
-        for rank in ranks {
+        var last = UInt64.max
+        for (count, (digest, element)) in elements.enumerated() {
             // A cursor cannot point between two entries that it does not tell apart.
-            if rank > ranks.lowerBound, !goesOn(rank - ranks.lowerBound),
-                digest(rank) >> shift > digest(rank - 1) >> shift
-            {
-                return digest(rank)
-            }
-            try visit(rank)
+            if digest >> shift > last >> shift, !goesOn(count) { return digest }
+            try visit(element)
+            last = digest
         }
         return nil
     }

@@ -231,7 +231,7 @@ final class Keyspace {
     func removeAll(in slots: Range<Int>) throws {
         guard !entries.isEmpty else { return }
         guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
-            for key in indices(in: slots).map({ entries[$0].key }) { try remove(key) }
+            for key in entries(at: indices(in: slots)).map(\.key) { try remove(key) }
             return
         }
         // Only the keys that a client watches, or that a subscription covers, are removed one by one.
@@ -242,11 +242,18 @@ final class Keyspace {
             ? [] : entries.compactMap { name, _ in prefixes.contains { name.starts(with: $0) } ? name : nil }
         for name in marked.map(\.name) + covered { try remove(name) }
         Self.clearInBackground(&state.databases[database])
-        let own = state.agenda.map(\.key).filter { $0.database == database }
         work += state.agenda.count
+        // An agenda on disk may be too long to be read, and the keys of this database may not fit into memory.
+        if state.history.isEmpty, state.databases.allSatisfy(\.isEmpty) {
+            Self.clearInBackground(&state.agenda)
+            return state.marks.map(\.key).forEach(schedule)
+        }
         // If most of the agenda belongs to this database, building it anew is less work than removing those keys.
-        guard 2 * own.count > state.agenda.count else { return own.forEach(schedule) }
-        let others = state.agenda.filter { $0.key.database != database }
+        guard 2 * state.agenda.count(where: { $0.key.database == database }) > state.agenda.count else {
+            for (key, _) in state.agenda where key.database == database { schedule(key) }
+            return
+        }
+        let others = state.agenda.compactMap { $0.key.database == database ? nil : $0 }
         Self.clearInBackground(&state.agenda)
         for (key, due) in others { state.agenda[key] = due }
         for key in marked + state.history.map(\.key) { schedule(key) }
@@ -257,6 +264,10 @@ final class Keyspace {
         let former = map
         map.removeAll()
         if former.count > freedInPlaceMax { Task.detached(priority: .background) { withExtendedLifetime(former) {} } }
+    }
+
+    func entries(at indices: Range<ReplicatedIndex>) -> some Sequence<(key: ByteString, value: Entry)> {
+        entries.entries(from: indices.lowerBound).prefix(indices.count)
     }
 
     /// Returns the indices of the database's entries in some slots.

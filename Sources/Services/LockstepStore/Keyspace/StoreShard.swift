@@ -178,8 +178,12 @@ distributed actor StoreShard: ResultAware {
     distributed func dueKeys(from rank: Int, _ reading: Reading) -> DueKeys {
         let start = (0..<agenda.count).contains(rank) ? rank : 0
         let ranks = start..<min(start + DueKeys.sampleCount, agenda.count)
-        let keys = ranks.map { agenda[ReplicatedIndex(rank: $0)] }.filter { $0.value <= reading.time.milliseconds }
-        let stuck = backlogs.prefix(DueKeys.sampleCount).filter { $0.value.inFlight == 0 }
+        let keys = agenda.entries(from: ReplicatedIndex(rank: start)).prefix(ranks.count).filter {
+            $0.value <= reading.time.milliseconds
+        }
+        let stuck = backlogs.entries(from: backlogs.startIndex).prefix(DueKeys.sampleCount).filter {
+            $0.value.inFlight == 0
+        }
         return DueKeys(
             keys: keys.map(\.key) + stuck.map(\.key) + Array(uncountedArrivals.prefix(1)),
             next: ranks.upperBound - keys.count, total: agenda.count)
@@ -255,25 +259,25 @@ distributed actor StoreShard: ResultAware {
         swap(&scripts, &interpreter.scripts)
     }
 
-    /// Returns the entry of a key for a ``LocalReader``.
-    static func entry(of key: Key, in shard: isolated StoreShard) -> Entry? {
+    /// Returns the entry of a key for a ``LocalReader``; nil if that would need the disk.
+    static func entry(of key: Key, in shard: isolated StoreShard) -> Entry?? {
         switch key.database {
-        case 0: shard.database0[key.name]
-        case 1: shard.database1[key.name]
-        case 2: shard.database2[key.name]
-        case 3: shard.database3[key.name]
-        case 4: shard.database4[key.name]
-        case 5: shard.database5[key.name]
-        case 6: shard.database6[key.name]
-        case 7: shard.database7[key.name]
-        case 8: shard.database8[key.name]
-        case 9: shard.database9[key.name]
-        case 10: shard.database10[key.name]
-        case 11: shard.database11[key.name]
-        case 12: shard.database12[key.name]
-        case 13: shard.database13[key.name]
-        case 14: shard.database14[key.name]
-        case 15: shard.database15[key.name]
+        case 0: shard.database0.cachedValue(for: key.name)
+        case 1: shard.database1.cachedValue(for: key.name)
+        case 2: shard.database2.cachedValue(for: key.name)
+        case 3: shard.database3.cachedValue(for: key.name)
+        case 4: shard.database4.cachedValue(for: key.name)
+        case 5: shard.database5.cachedValue(for: key.name)
+        case 6: shard.database6.cachedValue(for: key.name)
+        case 7: shard.database7.cachedValue(for: key.name)
+        case 8: shard.database8.cachedValue(for: key.name)
+        case 9: shard.database9.cachedValue(for: key.name)
+        case 10: shard.database10.cachedValue(for: key.name)
+        case 11: shard.database11.cachedValue(for: key.name)
+        case 12: shard.database12.cachedValue(for: key.name)
+        case 13: shard.database13.cachedValue(for: key.name)
+        case 14: shard.database14.cachedValue(for: key.name)
+        case 15: shard.database15.cachedValue(for: key.name)
         default: nil
         }
     }

@@ -3,7 +3,7 @@ import LockstepShards
 
 /// An immutable sequence of bytes: a key, a field, an element or an argument. Up to 22 bytes need no allocation.
 ///
-/// This type and ``HeapBytes`` hold the unsafe memory of the store's values.
+/// This type, ``HeapBytes`` and ``PackedStrings`` hold the unsafe memory of the store's values.
 package struct ByteString: Sendable {
     private struct Inline: Equatable {
         static let capacity = 22

@@ -15,7 +15,7 @@ struct HashValue: Codable, Sendable {
     /// The latest deadline of a field, in milliseconds since 1970. A score holds every smaller number exactly.
     static let deadlineMax = (1 << 53) - 1
 
-    private(set) var fields = ReplicatedMap<ByteString, Field>()
+    private(set) var fields = CompactMap<Field>()
     /// The fields that expire, with their deadlines as scores.
     private var deadlines = SortedSet()
     private var lastNumber = 0
@@ -41,7 +41,7 @@ struct HashValue: Codable, Sendable {
     @discardableResult
     mutating func set(_ field: ByteString, to value: ByteString, keepingDeadline: Bool = false) -> Bool {
         let former = count
-        fields[field, default: Field(value: value, number: lastNumber + 1)].value = value
+        fields.change(field) { [lastNumber] in Field(value: value, number: $0?.number ?? lastNumber + 1) }
         if !keepingDeadline { setDeadline(nil, of: field) }
         lastNumber += count - former
         return count > former
@@ -73,6 +73,22 @@ struct HashValue: Codable, Sendable {
 
     mutating func removeFields(dueBy time: Int) {
         while let first = firstDeadline, first <= time { remove(deadlines[rank: 0].member) }
+    }
+}
+
+extension HashValue.Field: Packable {
+    /// The number in two bytes, and then the value.
+    var packed: ByteString? {
+        guard let number = UInt16(exactly: number), value.count < PackedStrings.bytesMax else { return nil }
+        return ByteString(count: 2 + value.count) { bytes in
+            bytes[0] = UInt8(number >> 8)
+            bytes[1] = UInt8(truncatingIfNeeded: number)
+            value.withBytes { bytes[2...].copyBytes(from: $0) }
+        }
+    }
+
+    init(packed: ByteString) {
+        self.init(value: packed.part(2..<packed.count), number: Int(packed[0]) << 8 | Int(packed[1]))
     }
 }
 

@@ -4,7 +4,7 @@ import LockstepShards
 @Wire
 struct SetValue: Codable, Sendable {
     /// Each member with the number of its insertion.
-    private(set) var numbers = ReplicatedMap<ByteString, Int>()
+    private(set) var numbers = CompactMap<Int>()
     private var lastNumber = 0
 
     init() {}

@@ -1,6 +1,6 @@
 /// The limits of a ``StreamLog``. They decide what an update does, so all replicas must have the same values. Times are in milliseconds.
 enum LogLimits {
-    // MARK: - The size of the state, which is in the memory of every member
+    // MARK: - The size of the state that is in the memory of every member
 
     /// The most streams. One answer describes all streams, and the positions of a group are looked up stream by stream.
     static let streamsMax = 10_000
@@ -35,6 +35,8 @@ enum LogLimits {
     static let searchedRecordsMax = 500_000
     /// The number of records that a batch counts against ``searchedRecordsMax`` if only its header is read.
     static let recordsPerSkippedBatch = 10
+    /// The bytes from the disk that count as one further record against ``searchedRecordsMax``.
+    static let bytesPerSearchedRecord = 1024
     /// The most partitions and positions that one reading of the gauges visits.
     static let gaugedEntriesMax = 20_000
 

@@ -1,4 +1,4 @@
-import Lockstep
+import LockstepStorage
 
 /// The bytes of a ``RecordBatch``, with the times that the retention and a search need.
 @Wire
@@ -9,8 +9,24 @@ struct StoredBatch: Codable, Sendable {
     /// The partition's ``Partition/latestTime`` after this batch. It never falls, so a search by time is a binary search.
     let latestTime: Int
 
-    // Each snapshot repeats these names for every batch.
+    // Each row repeats these names.
     private enum CodingKeys: String, CodingKey { case bytes = "b", arrival = "a", latestTime = "t" }
+}
+
+/// The facts about a ``StoredBatch`` for which its records need not be read.
+@Wire
+struct BatchSummary: Codable, ValueSummary {
+    let byteCount: Int
+    let arrival: Int
+    let latestTime: Int
+
+    private enum CodingKeys: String, CodingKey { case byteCount = "n", arrival = "a", latestTime = "t" }
+
+    init(of batch: StoredBatch) {
+        byteCount = batch.bytes.count
+        arrival = batch.arrival
+        latestTime = batch.latestTime
+    }
 }
 
 /// The key of a stored batch. It has the batch's end, so the first key above an offset is the key of the batch with that offset.
@@ -27,7 +43,29 @@ struct BatchKey: Codable, Sendable, Comparable {
         self.end = end
     }
 
+    /// Returns the keys of the batches of a partition that end after an offset.
+    static func all(of id: PartitionID, after offset: Int) -> ClosedRange<BatchKey> {
+        BatchKey(id, end: offset + 1)...BatchKey(id, end: .max)
+    }
+
     static func < (one: Self, other: Self) -> Bool {
         (one.stream, one.partition, one.end) < (other.stream, other.partition, other.end)
+    }
+}
+
+extension BatchKey: StoredKey {
+    static var storedKeyForm: String { "BatchKey" }
+
+    func appendStoredKey(to bytes: inout [UInt8]) {
+        stream.appendStoredKey(to: &bytes)
+        partition.appendStoredKey(to: &bytes)
+        end.appendStoredKey(to: &bytes)
+    }
+
+    init?(storedKey bytes: inout ArraySlice<UInt8>) {
+        guard let stream = Int(storedKey: &bytes), let partition = Int(storedKey: &bytes),
+            let end = Int(storedKey: &bytes)
+        else { return nil }
+        self.init(PartitionID(stream: stream, index: partition), end: end)
     }
 }

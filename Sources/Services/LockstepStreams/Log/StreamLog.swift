@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Lockstep
 import LockstepCollections
+import LockstepStorage
 
 /// The replicated state of a set of streams: their records, producers and consumers. Times are in milliseconds since 1970.
 ///
@@ -18,10 +19,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// The streams by their names.
     private var streams = ReplicatedSortedMap<String, StreamDescription>()
-    private var partitions = ReplicatedMap<PartitionID, Partition>()
-    /// The batches of all partitions. The batches of a deleted stream stay until ``discard(_:)`` removes them.
-    private var batches = ReplicatedSortedMap<BatchKey, StoredBatch>()
-    private var producers = ReplicatedMap<ProducerKey, Producer>()
+    /// The partitions. The batches of a deleted stream stay until ``discard(_:)`` removes them.
+    private var logs = PartitionLogs()
     /// The consumer groups that have members or positions, by their names.
     private var groups = ReplicatedSortedMap<String, ConsumerGroup>()
     /// The committed positions of all groups. The positions in a deleted stream stay until ``discard(_:)`` removes them.
@@ -63,7 +62,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         guard streams.count < LogLimits.streamsMax else {
             throw StreamError.limitReached("streams", limit: LogLimits.streamsMax)
         }
-        guard partitions.count + partitionCount <= LogLimits.partitionsMax else {
+        guard logs.partitions.count + partitionCount <= LogLimits.partitionsMax else {
             throw StreamError.limitReached("partitions", limit: LogLimits.partitionsMax)
         }
         try retention.check()
@@ -73,7 +72,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         guard !isTrial else { return stream }
         streams[name] = stream
         lastStream = stream.number
-        for id in stream.partitions { partitions[id] = Partition() }
+        for id in stream.partitions { logs.add(id) }
         return stream
     }
 
@@ -90,7 +89,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         try checkingLimits { after(.zero).discard(stream.number) }
         if let timer = stream.alarm.timer { cancel(timer) }
         publish(.deleted(stream: name), to: Set(followers.removeValue(forKey: stream.number) ?? []))
-        for id in stream.partitions { partitions[id] = nil }
+        for id in stream.partitions { logs.remove(id) }
         for key in actorKeys(of: stream.number) { actors[key] = nil }
         streams[name] = nil
         lastProducerAtDeletion = lastProducer
@@ -105,18 +104,16 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let first = PartitionID(stream: number, index: 0)
         let end = PartitionID(stream: number &+ 1, index: 0)
         // Any client can call this method, with the number of a living stream or with a number that overflows.
-        guard first < end, partitions[first] == nil else { return }
-        let batchKeys = batches[BatchKey(first, end: 0)..<BatchKey(end, end: 0)].prefix(LogLimits.removalsMax).map(
-            \.key)
+        guard first < end, logs.partitions[first] == nil else { return }
+        let batchCount = logs.discardBatches(in: first..<end)
         let positionKeys = positions[PositionKey(first, "")..<PositionKey(end, "")].prefix(LogLimits.removalsMax).map(
             \.key)
-        for key in batchKeys { batches[key] = nil }
         for key in positionKeys {
             positions[key] = nil
             // The group exists, and the limits on groups and streams leave room for its timer, so the change cannot fail.
             try? change(key.group) { $0.positionCount -= 1 }
         }
-        let mayHaveMore = max(batchKeys.count, positionKeys.count) == LogLimits.removalsMax
+        let mayHaveMore = max(batchCount, positionKeys.count) == LogLimits.removalsMax
         if mayHaveMore { try checkingLimits { after(.zero).discard(number) } }
     }
 
@@ -137,7 +134,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         var result = PartitionResult()
         do {
             let id = PartitionID(stream: try stream(name.stream).number, index: name.index)
-            guard let partition = partitions[id] else {
+            guard let partition = logs.partitions[id] else {
                 throw StreamError.noSuchPartition(name.index, stream: name.stream)
             }
             result.stream = id.stream
@@ -196,7 +193,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         noteHistory()
         let key = ProducerKey(partition: id, number: batch.producer?.producerID, name: append.id?.producer)
         let written = Producer.Written(sequence: sequence, count: batch.recordCount, offset: offset)
-        var producer = producers[key] ?? Producer()
+        var producer = logs.producers[key] ?? Producer()
         let storedOffset: Int?
         if append.id == nil, let identity = batch.producer {
             storedOffset = try producer.note(
@@ -206,8 +203,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         } else {
             storedOffset = try producer.note(written, at: now)
         }
-        producers[key] = producer
-        if producers.count > LogLimits.producersMax { forgetIdleProducer() }
+        if let forgotten = logs.remember(producer, as: key, random: { context.random.next() })?.number {
+            lastForgottenProducer = max(lastForgottenProducer, min(forgotten, lastProducer))
+        }
         return storedOffset
     }
 
@@ -219,27 +217,12 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         return isOld || isFromAnotherLog
     }
 
-    /// Forgets the producer that has been idle longest, among some that follow each other in the order of their hashes.
-    private func forgetIdleProducer() {
-        let start = Int(context.random.next() % UInt64(producers.count - LogLimits.producerSampleSize))
-        let sample = (start..<start + LogLimits.producerSampleSize).map { producers[ReplicatedIndex(rank: $0)] }
-        guard let idle = sample.min(by: { $0.value.lastActive < $1.value.lastActive })?.key else { return }
-        producers[idle] = nil
-        if let number = idle.number { lastForgottenProducer = max(lastForgottenProducer, min(number, lastProducer)) }
-    }
-
     /// Adds a batch to a partition, tells the readers, and applies the retention.
     private func store(_ append: Append, _ batch: RecordBatch, in id: PartitionID, _ before: Partition) {
         guard let stream = streams[append.partition.stream] else { return }
-        var partition = before
         var bytes = append.batch
-        bytes.overwrite(RecordBatch.Field.baseOffset, with: partition.end)
-        partition.end += batch.recordCount
-        partition.byteCount += bytes.count
-        partition.latestTime = max(partition.latestTime, batch.maxTimestamp)
-        batches[BatchKey(id, end: partition.end)] = StoredBatch(
-            bytes: bytes, arrival: now, latestTime: partition.latestTime)
-        partitions[id] = partition
+        bytes.overwrite(RecordBatch.Field.baseOffset, with: before.end)
+        let partition = logs.append(bytes, batch, to: id, before, at: now)
 
         let smallBatch = bytes.count <= LogLimits.publishedBatchBytesMax ? bytes : nil
         publish(
@@ -255,7 +238,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         let wasEmpty = before.byteCount == 0
         guard isTooLarge || wasEmpty else { return }
         var budget = LogLimits.removalsMax
-        let nextTrim = trim(id, to: retention, budget: &budget)
+        let nextTrim = logs.trim(id, to: retention, at: now, budget: &budget)
         // Without a timer the batch is stored all the same, and the next batch tries again.
         try? setAlarm(of: stream.name, by: nextTrim)
     }
@@ -271,7 +254,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 }
                 try setAlarm(of: limit.partition.stream, by: now)
                 result.start = max(partition.start, limit.offset < 0 ? partition.end : limit.offset)
-                partitions[id]?.start = result.start
+                logs.setStart(of: id, to: result.start)
             }
         }
     }
@@ -281,33 +264,10 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         guard let stream = streams[name] else { return }
         if stream.alarm.time == time { streams[name]?.alarm = Alarm() }
         var budget = LogLimits.removalsMax
-        let nextTrims = stream.partitions.compactMap { trim($0, to: stream.retention.inEffect, budget: &budget) }
-        try setAlarm(of: name, by: nextTrims.min())
-    }
-
-    /// Removes the oldest batches of a partition, and returns the time at which the partition needs that again; nil for never.
-    ///
-    /// - Parameter budget: The number of batches that this update may still remove.
-    private func trim(_ id: PartitionID, to retention: Retention, budget: inout Int) -> Int? {
-        guard var partition = partitions[id], partition.byteCount > 0 else { return nil }
-        defer { partitions[id] = partition }
-        if let recordsMax = retention.records { partition.start = max(partition.start, partition.end - recordsMax) }
-        while let (key, batch) = batches(of: id, from: 0).first {
-            let expiry = retention.age.map { batch.arrival + $0.wholeMilliseconds }
-            let hasExpired = expiry.map { $0 <= now } ?? false
-            let isBeforeStart = key.end <= partition.start
-            let isNewest = key.end == partition.end
-            let isBeyondSize = retention.isExceeded(byBytes: partition.byteCount) && !isNewest
-            guard isBeforeStart || isBeyondSize || hasExpired else {
-                return expiry.map { max($0, now + LogLimits.expiryInterval) }
-            }
-            guard budget > 0 else { return now }
-            budget -= 1
-            batches[key] = nil
-            partition.start = max(partition.start, key.end)
-            partition.byteCount -= batch.bytes.count
+        let nextTrims = stream.partitions.compactMap {
+            logs.trim($0, to: stream.retention.inEffect, at: now, budget: &budget)
         }
-        return nil
+        try setAlarm(of: name, by: nextTrims.min())
     }
 
     /// Makes the timer of a stream fire no later than a time. Does nothing for nil.
@@ -320,11 +280,6 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     // MARK: - Reading
 
-    /// Returns the batches of a partition that end after an offset.
-    private func batches(of id: PartitionID, from offset: Int) -> Slice<ReplicatedSortedMap<BatchKey, StoredBatch>> {
-        batches[batches.index(above: BatchKey(id, end: offset))..<batches.index(above: BatchKey(id, end: .max))]
-    }
-
     /// Returns whole batches, of at most `bytesMax` together. The first batch of a partition may begin before its offset.
     @Query package distributed func fetch(_ fetches: [Fetch], bytesMax: Int) -> [PartitionResult] {
         let totalMax = min(bytesMax, RecordBatch.bytesMax)
@@ -335,18 +290,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                     throw StreamError.offsetOutOfRange(fetch.offset)
                 }
                 guard fetch.offset < partition.end else { return }
-                for (_, batch) in batches(of: id, from: fetch.offset).prefix(LogLimits.fetchedBatchesMax) {
-                    let count = batch.bytes.count
-                    let fits = total + count <= totalMax && result.bytes.count + count <= fetch.bytesMax
-                    // The first batch is returned in any case, because a reader could not get past it otherwise.
-                    guard fits || total == 0 else { break }
-                    total += count
-                    if let limit = fetch.batchBytesMax, count > limit {
-                        result.withheldBytes = count
-                        break
-                    }
-                    result.bytes += batch.bytes
-                }
+                logs.read(fetch, of: id, into: &result, total: &total, totalMax: totalMax)
             }
         }
     }
@@ -357,7 +301,9 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         return zip(names, times).map { name, time in
             result(for: name) { id, partition, result in
                 guard time >= 0, partition.start < partition.end else { return }
-                guard let found = try firstRecord(of: id, from: partition.start, notBefore: time, budget: &budget)
+                guard
+                    let found = try logs.firstRecord(
+                        of: id, in: partition.start..<partition.end, notBefore: time, budget: &budget)
                 else {
                     return
                 }
@@ -365,32 +311,6 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 result.time = found.time
             }
         }
-    }
-
-    /// Returns the first record of a partition from an offset on whose time is not before `time`.
-    ///
-    /// - Parameter budget: The number of records that this query may still parse. Without a budget, the result may be too early.
-    private func firstRecord(of id: PartitionID, from offset: Int, notBefore time: Int, budget: inout Int) throws
-        -> (offset: Int, time: Int)?
-    {
-        // A binary search for the first batch after which the partition's latest time has reached `time`.
-        var candidates = batches(of: id, from: offset)
-        let end = candidates.endIndex
-        while let middle = candidates.dropFirst(candidates.count / 2).indices.first {
-            if batches[middle].value.latestTime < time {
-                candidates = candidates[middle...].dropFirst()
-            } else {
-                candidates = candidates[..<middle]
-            }
-        }
-        // The record that has raised the latest time may be removed, so that batch may be too early.
-        for (_, stored) in batches[candidates.startIndex..<end] {
-            let batch = try RecordBatch(stored.bytes)
-            budget -= batch.maxTimestamp < time ? LogLimits.recordsPerSkippedBatch : batch.recordCount
-            guard budget >= 0 else { return batch.start(from: offset) }
-            if let found = batch.firstRecord(from: offset, notBefore: time) { return found }
-        }
-        return nil
     }
 
     /// Lets the calling client receive the changes of a stream, until its session ends.
@@ -593,7 +513,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             let index = consumer.turn
             consumer.turn = (index + 1) % consumer.offsets.count
             while hasRoom {
-                let next = deliveries(
+                let next = logs.deliveries(
                     of: PartitionID(stream: key.stream, index: index), from: consumer.offsets[index],
                     at: &consumer.places[index], limit: callsMax - consumer.inFlight)
                 guard !next.isEmpty else { break }
@@ -616,21 +536,6 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
     }
 
-    /// Returns up to `limit` records of one batch from an offset on, or the gap at that offset.
-    private func deliveries(of id: PartitionID, from offset: Int, at bytePosition: inout Int, limit: Int)
-        -> [StreamDelivery]
-    {
-        guard let partition = partitions[id], offset < partition.end else { return [] }
-        guard offset >= partition.start else {
-            bytePosition = 0
-            return [StreamDelivery(.gap(Gap(partition: id.index, offsets: offset..<partition.start, reason: .removed)))]
-        }
-        guard let stored = batches(of: id, from: offset).first?.value else { return [] }
-        // The header was parsed before the batch was stored, so parsing it again cannot fail.
-        guard let batch = try? RecordBatch(stored.bytes) else { return [] }
-        return batch.deliveries(from: offset, at: &bytePosition, limit: limit, of: id.index)
-    }
-
     package func effectSucceeded(_ result: EffectResult) { finishCall(result.id) }
 
     package func effectFailed(_ failure: EffectFailure) { finishCall(failure.id) }
@@ -649,7 +554,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         var groupTable = NodeStatus.GaugeTable.consumerGroups
         var budget = LogLimits.gaugedEntriesMax
         for (name, stream) in streams.prefix(NodeStatus.GaugeTable.rowsMax) where budget > 0 {
-            let states = stream.partitions.compactMap { partitions[$0] }
+            let states = stream.partitions.compactMap { logs.partitions[$0] }
             func sum(_ value: (Partition) -> Int) -> Double { states.reduce(0) { $0 + Double(value($1)) } }
             let keptRecords = sum { $0.end - $0.start }
             streamTable.add([name], values: [Double(states.count), keptRecords, sum(\.byteCount), sum(\.end)])
@@ -692,7 +597,8 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         /// Returns a sentence for each broken invariant. The query goes through the whole state, so a release build does not offer it to clients.
         @Query distributed func checkInvariants() -> [String] {
             StreamLogInvariants(
-                streams: streams, partitions: partitions, batches: batches, producers: producers, groups: groups,
+                streams: streams, partitions: logs.partitions, batches: logs.batches.values, producers: logs.producers,
+                groups: groups,
                 positions: positions, actors: actors, lastCalls: lastCalls, followers: followers, lastStream: lastStream
             ).violations()
         }

@@ -1,11 +1,12 @@
 import Lockstep
 import LockstepCollections
+import LockstepStorage
 
 /// A copy of the state of a ``StreamLog``, with the rules that the state obeys after every update.
 struct StreamLogInvariants {
     var streams = ReplicatedSortedMap<String, StreamDescription>()
     var partitions = ReplicatedMap<PartitionID, Partition>()
-    var batches = ReplicatedSortedMap<BatchKey, StoredBatch>()
+    var batches = StoredMap<BatchKey, StoredBatch>()
     var producers = ReplicatedMap<ProducerKey, Producer>()
     var groups = ReplicatedSortedMap<String, ConsumerGroup>()
     var positions = ReplicatedSortedMap<PositionKey, Position>()

@@ -14,7 +14,12 @@ extension GroupRegistry {
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> CallChannel {
         let schema = Replica.schema
-        let options = schema.local.hasStoredMaps ? try options.forStoredMaps(of: group) : options
+        guard options.keyedStorage == .memory else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`keyedStorage` is set, and \"\(group)\" has no shards. Host it with `shards:`, or use a `StoredMap`.")
+        }
+        let options = options.adapted(to: schema)
         let channel = try reserve(
             group, schema: schema, of: Replica.self, options: options, placement: placement,
             isClientAware: Replica.self is any ClientAware.Type)
@@ -155,7 +160,7 @@ extension GroupRegistry {
         try await checkPoison(in: log)
         node[group] = log
         log.startSigning()
-        if channel.schema.local.hasStoredMaps { log.startScrubbing() }
+        if channel.options.hasDatabase(for: channel.schema) { log.startScrubbing() }
         return log
     }
 
@@ -241,16 +246,14 @@ extension GroupRegistry {
 }
 
 extension GroupOptions {
-    /// Returns the options for an actor with stored maps, whose reads of the disk must not delay the poller.
-    fileprivate func forStoredMaps(of group: GroupID) throws(LockstepError) -> GroupOptions {
-        guard signing == nil else {
-            throw LockstepError(
-                .invalidConfiguration,
-                "`signing` is set, and would not cover the stored maps of \"\(group)\". Leave it out, or use `ReplicatedSortedMap`."
-            )
-        }
+    fileprivate func hasDatabase(for schema: ActorSchema) -> Bool {
+        durability != .inMemory && (schema.local.hasStoredMaps || hasKeysOnDisk)
+    }
+
+    /// Returns the options with which an actor runs. Its reads of the disk must not delay the poller.
+    fileprivate func adapted(to schema: ActorSchema) -> GroupOptions {
         var options = self
-        if durability != .inMemory { options.execution = .dedicatedThread }
+        if hasDatabase(for: schema) { options.execution = .dedicatedThread }
         return options
     }
 }

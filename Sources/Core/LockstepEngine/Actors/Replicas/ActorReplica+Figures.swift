@@ -7,7 +7,7 @@ extension ActorReplica {
             queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
             divergence: divergence,
             locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [],
-            gauges: (actor as? any GaugeReporting)?.readGauges() ?? [])
+            gauges: ((actor as? any GaugeReporting)?.readGauges() ?? []) + [system.database?.gauges].compactMap(\.self))
     }
 
     private var entryCount: Int {

@@ -20,12 +20,24 @@ package struct Backlog {
     /// True if nothing will be executed, because the state could not be taken.
     private(set) var isDiscarding = false
 
+    /// Nil unless the group is durable.
+    var rounds: CatchUpRounds?
+    /// True if messages were dropped that follow the arriving state.
+    private(set) var hasGap = false
+    /// The position after the last message of the present view that was dropped.
+    private var droppedEnd: UInt64 = 0
+
     private enum Entry {
         case view(ClusterView, GroupPart)
         case message(KeptMessage)
         /// A message that no replica runs.
         case skipped(KeptMessage)
     }
+
+    init(_ rounds: CatchUpRounds?) { self.rounds = rounds }
+
+    private var dropsMessages: Bool { rounds?.drops(keptBytes: bytes) == true }
+    private var hasRoom: Bool { rounds?.takesMessage != false && (bytes < Self.bytesMax || dropsMessages) }
 
     /// True if the transfer may still give the replica its state.
     var isPromising: Bool { hasState && !isDiscarding }
@@ -35,14 +47,23 @@ package struct Backlog {
         throws(ProtocolError) -> Bool
     {
         var hasKept = false
-        while isEnding || bytes < Self.bytesMax, let message = try core.next() {
+        while isEnding || hasRoom, let message = try core.next() {
             hasKept = true
             let kept = try KeptMessage(message, of: queue)
             if isDiscarding { continue }
+            if dropsMessages { dropMessages() }
+            rounds?.noteMessage(bytes: Self.size(of: kept))
             bytes += Self.size(of: kept)
             entries.append(.message(kept))
         }
         return hasKept
+    }
+
+    private mutating func dropMessages() {
+        if case .message(let last)? = entries.last { droppedEnd = last.position + 1 }
+        entries.removeAll { if case .view = $0 { false } else { true } }
+        bytes = 0
+        hasGap = hasState
     }
 
     /// Keeps a message that all replicas pass over.
@@ -54,6 +75,7 @@ package struct Backlog {
     /// returns false: the replica then begins with this view.
     mutating func begin(_ view: ClusterView, _ part: GroupPart) -> Bool {
         if isDiscarding { return true }
+        droppedEnd = 0
         if hasState {
             entries.append(.view(view, part))
         } else {
@@ -66,6 +88,7 @@ package struct Backlog {
     /// Notes the arrival of the state at `position` of the present view, and drops the messages before it.
     mutating func noteState(at position: UInt64) {
         hasState = true
+        hasGap = position < droppedEnd
         while case .message(let message)? = entries.first, message.position < position {
             bytes -= Self.size(of: message)
             entries.removeFirst()
@@ -96,6 +119,7 @@ package struct Backlog {
     /// Keeps nothing from here on.
     mutating func discard() {
         isDiscarding = true
+        rounds = nil
         entries = []
         bytes = 0
     }

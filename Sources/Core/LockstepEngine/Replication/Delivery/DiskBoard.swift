@@ -7,7 +7,12 @@ package final class DiskBoard: Sendable {
     /// The time after which a decision is made again although no pressure has changed, because the guard may have changed.
     private static let interval = Duration.milliseconds(100)
 
+    /// The time for which a member does not count as the only one with little space, after another member has had little space too.
+    /// The members free the space of a deletion at different times.
+    private static let gracePeriod = Duration.seconds(3)
+
     private struct State {
+        var graceEnd = Int64.min
         var pressures: [UInt64: DiskPressure] = [:]
         /// The time of the next decision; nil while the poller has yet to make the last decision.
         var nextDecision: Int64? = .min
@@ -33,6 +38,7 @@ package final class DiskBoard: Sendable {
     /// Takes the pressures that the members publish, and lets the poller with the catalogue decide. Call it at each heartbeat.
     func note(_ pressures: [UInt64: DiskPressure], at time: Int64, decidingOn poller: Poller) {
         let isDue = state.withLock { state in
+            if max(state.pressures.count, pressures.count) > 1 { state.graceEnd = time + Self.gracePeriod.nanoseconds }
             let hasChanged = exchange(&state.pressures, with: pressures) != pressures
             guard let next = state.nextDecision, hasChanged || !pressures.isEmpty && time >= next else { return false }
             state.nextDecision = nil
@@ -42,14 +48,14 @@ package final class DiskBoard: Sendable {
     }
 
     private func decide(in loop: PollerLoop) {
-        let pressures = state.withLock { state in
+        let (pressures, graceEnd) = state.withLock { state in
             state.nextDecision = Self.interval.deadline
-            return state.pressures
+            return (state.pressures, state.graceEnd)
         }
         let short = loop.view.members.filter { pressures[$0.incarnation, default: .normal] >= .short }
         // Equal disks fill at about the same time. A demotion would then only keep the deletions from that member.
         let dispensable = short.first { member in
-            pressures.count == 1
+            pressures.count == 1 && now() >= graceEnd
                 && loop.catalogue.state.mayDemote(
                     member, isStuck: false, in: loop.view, expected: loop.poller.lags.limits.expectedNodes)
         }

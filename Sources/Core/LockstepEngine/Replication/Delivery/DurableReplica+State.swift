@@ -24,23 +24,34 @@ extension DurableReplica {
         }
     }
 
+    /// The session of a loaded replica that lacks only entries; nil if the next state transfer must load the replica.
+    var continuedSession: LogSession? { session?.awaitsEntries.load(ordering: .relaxed) == true ? session : nil }
+
     package func restore(
         from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
         guard case .incoming(let incoming) = snapshot.state else {
             preconditionFailure("a log must come from another member")
         }
-        let loader = beginSession()
+        let loadedEnd = continuedSession.map { _ in applied }
+        let loader = continuedSession.map { Loader(replica: self, session: $0, poller: queue.poller) } ?? beginSession()
+        loader.session.awaitsEntries.store(false, ordering: .relaxed)
         loader.session.isBehind = true
         log.node.run(named: "lockstep-load") { [log] in
             let result = Result {
-                try loader.session.receive(incoming, snapshot.callCheck, decode: loader.decode)
-                try loader.session.wait { $0.isDamaged = false }
+                try loader.session.receive(incoming, after: loadedEnd, snapshot.callCheck, decode: loader.decode)
+                try loader.session.wait {
+                    $0.isDamaged = false
+                    $0.receivedFiles = nil
+                }
                 let reader = log.sharingReader
                 try loader.onPoller { replica, done in
                     replica.open = LogRecord(after: reader.history.end)
                     replica.ordered = snapshot.executed
                     done(nil)
+                }
+                if let loadedEnd {
+                    return try loader.runEntries(of: reader, after: loadedEnd, executed: snapshot.executed)
                 }
                 try loader.load(reader, skipping: reader.history.stored.skipped, executed: snapshot.executed)
             }
@@ -163,9 +174,11 @@ private struct Loader: Sendable {
         try reader.forEachJoinedRecord(from: index) { record in
             try waitForLast()
             progress.add(Int(bytesPerEntry * Double(record.end.index - record.start.index)))
+            session.noteRoundWork(bytes: record.bytes.count)
             waitForLast = BlockingThread.begin { replay(record, then: $0) }
         }
         try waitForLast()
+        try onRunner { try $0.checkReplay() }
     }
 
     /// Runs a record. If the actor runs on the poller, each turn of the poller runs one slice of the record.
@@ -189,6 +202,30 @@ private struct Loader: Sendable {
         if !isRunning { done(StateInterruption.hasEnded) }
     }
 
+    /// Brings a loaded replica to the end of its log.
+    func runEntries(of reader: HistoryReader, after start: LogPosition, executed: [UInt64]) throws {
+        let progress = beginProgress(of: reader.history.logBytes(after: start.index))
+        defer { session.loadProgress.withLock { $0 = nil } }
+        try replay(reader, from: start.index, progress)
+        try noteLoaded(reader.history, executed: executed)
+    }
+
+    private func beginProgress(of bytes: Int) -> LoadProgress {
+        let progress = LoadProgress(of: bytes) { [session] in session.hasEnded }
+        session.loadProgress.withLock { $0 = progress }
+        return progress
+    }
+
+    private func noteLoaded(_ history: GroupHistory, executed: [UInt64]) throws {
+        try onPoller { [verdict = history.stored.snapshotVerdict] replica, done in
+            replica.snapshotVerdict = verdict
+            replica.applied = history.end
+            replica.stage = .loaded(executed: executed)
+            session.wake()
+            done(nil)
+        }
+    }
+
     /// Restores the last snapshot, and runs the entries after it.
     func load(_ reader: HistoryReader, skipping skipped: Set<LogEntryID>, executed: [UInt64]) throws {
         let log = session.log
@@ -199,8 +236,7 @@ private struct Loader: Sendable {
                 log.node.store.disk.path, "no snapshot of \"\(log.group)\" can be read. Restore a backup")
         }
         session.notePersisted(end.index)
-        let progress = LoadProgress(of: reader.history.bytes(from: snapshot)) { [session] in session.hasEnded }
-        session.loadProgress.withLock { $0 = progress }
+        let progress = beginProgress(of: reader.history.bytes(from: snapshot))
         defer { session.loadProgress.withLock { $0 = nil } }
         var state = try LoggedState(snapshot, in: reader, progress: progress)
         state.databaseSite?.serve(session)
@@ -219,18 +255,10 @@ private struct Loader: Sendable {
                 "it has changed since the start. \(reason) Start again")
         }
         try replay(reader, from: snapshot.position.index, progress)
-        try onRunner { try $0.checkReplay() }
         log.crashNote?.remove()
         if reader.history.needsScrub == true { try session.wait { $0.needsScrub = nil } }
         log.planSnapshot(countingLog: true)
-        let verdict = reader.history.stored.snapshotVerdict
-        try onPoller { replica, done in
-            replica.snapshotVerdict = verdict
-            replica.applied = end
-            replica.stage = .loaded(executed: executed)
-            session.wake()
-            done(nil)
-        }
+        try noteLoaded(reader.history, executed: executed)
         guard end.index > 0 else {
             return log.node.logger.info("a durable group begins empty", metadata: ["group": "\(log.group)"])
         }

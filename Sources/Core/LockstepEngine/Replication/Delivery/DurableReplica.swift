@@ -413,6 +413,7 @@ package final class DurableReplica: Replica {
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         takesAll = false
+        if part.sources.count == part.members.count { log.releaseEntries() }
         ordered = part.members.map { _ in 0 }
         open = LogRecord(after: open.end, term: part.term)
         let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view

@@ -328,17 +328,22 @@ extension PollerLoop {
         answerSearch(shard)
     }
 
+    private func requestStateAgain(_ shard: Int, wasInterrupted: Bool) {
+        guard let engine = shards.value[shard] else { return }
+        engine.value.loseState(wasInterrupted: wasInterrupted)
+        guard engine.value.needsState else { return answerSearch(shard) }
+        membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
+    }
+
     private func finishRestoring(_ shard: Int, _ attempt: UInt64, _ result: Result<Void, any Error>) {
         guard let engine = shards.value[shard], engine.value.attempt == attempt else { return }
         let group = engine.value.group
         switch result {
+        case .success where engine.value.backlog?.hasGap == true: return requestStateAgain(shard, wasInterrupted: false)
         case .success:
             engine.value.finishRestoring()
             beginTransfers()
-        case .failure(is StateInterruption):
-            engine.value.loseState()
-            guard engine.value.needsState else { return answerSearch(shard) }
-            return membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
+        case .failure(is StateInterruption): return requestStateAgain(shard, wasInterrupted: true)
         case .failure(let error as LockstepError) where error.code == .incompatible:
             return refuseState(shard, because: error)
         case .failure(let error):

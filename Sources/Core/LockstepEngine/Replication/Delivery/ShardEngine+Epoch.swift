@@ -1,6 +1,8 @@
 import DequeModule
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
+import Synchronization
 
 // A shard from one view to the next.
 extension ShardEngine {
@@ -18,7 +20,9 @@ extension ShardEngine {
         let own = OwnMessages(
             member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
-        if !isWhole, backlog == nil { backlog = Backlog() }
+        if !isWhole, backlog == nil {
+            backlog = Backlog(durable.map { CatchUpRounds(keptBytesMax: $0.log.node.store.segmentBytes) })
+        }
         active = ThreadBound(
             Active(
                 core: core, own: own, view: view, part: part, screen: part.mixesBuilds ? screen : nil,
@@ -180,14 +184,19 @@ extension ShardEngine {
             try active.value.core.skip(to: position) { [queue] in _ = try? queue.takeBulk($0.payload) }
         }
         backlog?.noteState(at: position)
+        let continued = durable?.continuedSession
+        backlog?.rounds?.begin(continuing: continued)
         attempt += 1
         var snapshot = snapshot
         snapshot.callCheck = screen?.callCheck
         replica.restore(from: snapshot) { [attempt] in done(attempt, $0) }
     }
 
-    /// Notes that the state transfer broke off, so another one is needed.
-    mutating func loseState() {
+    /// Notes that another state transfer is needed, because the last transfer broke off, or has left a gap before the kept messages.
+    mutating func loseState(wasInterrupted: Bool) {
+        backlog?.rounds?.end(wasInterrupted: wasInterrupted)
+        durable?.session?.awaitsEntries.store(!wasInterrupted, ordering: .relaxed)
+        if durable != nil { queue.mark() }
         guard let (view, part) = backlog?.loseState() else { return }
         replica.enter(view, part.members, at: part.level)
     }

@@ -16,6 +16,10 @@ package struct LogRequest: Codable, Sendable {
     var snapshotVerdict: VerdictID?
     /// The bytes that the member's disk can take; nil if that is unknown.
     var freeBytes: Int?
+    /// True if the member has loaded its log, so that even many entries cost less than a snapshot.
+    var isLoaded: Bool?
+    /// The fingerprints of the database files that an interrupted transfer has left with the member.
+    var receivedFiles: Set<UInt64>?
 }
 
 /// Everything that another replica needs to go on from where this one is.

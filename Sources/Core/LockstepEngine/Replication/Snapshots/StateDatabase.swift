@@ -18,6 +18,9 @@ package protocol StateDatabase: AnyObject, Sendable {
     /// Begins to make the files for a snapshot of the maps as they are now.
     func beginCheckpoint(of maps: [StoredProperty]) -> any DatabaseCheckpoint
 
+    /// The metrics of the database. Any thread may read them.
+    var gauges: NodeStatus.GaugeTable? { get }
+
     /// Drops removed rows from the files and merges small files, if that is worth its cost. It blocks, and runs on any thread.
     ///
     /// - Returns: False if neither this call nor a later call will free space without further updates.

@@ -17,6 +17,13 @@ public struct StateReader: Sendable {
     /// The names of a shard's keyed maps, which further migrations must not write.
     package var keyedMaps: Set<String> = []
 
+    /// The migrations that the rows of keyed maps on disk have yet to pass, by the names of the migrated maps.
+    package private(set) var rowMigrations: [String: RowMigration] = [:]
+
+    /// A function that converts encoded keys and values, which come in turn. It must keep the keys and their order.
+    package typealias Convert = @Sendable ([UInt8]) throws -> [UInt8]
+    package typealias RowMigration = (storedName: String, steps: [Convert])
+
     private enum Source: Sendable {
         case saved(SavedState)
         /// A state that is still arriving.
@@ -72,12 +79,16 @@ public struct StateReader: Sendable {
     /// Adds the map `name` with the converted entries of a former map, if the snapshot is of a lower level and has that map.
     ///
     /// The maps stay encoded, and the properties that follow the former map stay in the stream.
-    ///
-    /// - Parameter convert: Converts encoded keys and values, which come in turn. It must keep the keys and their order.
     package mutating func migrate(
-        to level: Int, _ name: String, fromMap formerName: String, _ convert: ([UInt8]) throws -> [UInt8]
+        to level: Int, _ name: String, fromMap formerName: String, _ convert: @escaping Convert
     ) throws {
-        guard self.level < level, let former = try bytes(of: formerName) else { return }
+        guard self.level < level else { return }
+        if try rowMigrations[formerName] != nil || isReferenceToRows(formerName) {
+            let earlier = rowMigrations[formerName] ?? (formerName, [])
+            rowMigrations[name] = (earlier.storedName, earlier.steps + [convert])
+            return
+        }
+        guard let former = try bytes(of: formerName) else { return }
         let migrated = try naming(name, to: level) {
             let headSize = try former.withUnsafeBytes { bytes in
                 var reader = WireReader(bytes)
@@ -132,11 +143,6 @@ public struct StateReader: Sendable {
     func read<Value: StateCollection>(
         _ name: String, or current: Value, adding add: (inout Value, inout WireReader) throws -> Bool
     ) throws -> Value {
-        let kept =
-            switch source {
-            case .saved(let saved): saved
-            case .stream(let stream): stream.kept
-            }
         if let value = try kept.read(name, adding: add) { return value }
         return try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
             guard head.tag == Value.shape.tag else { return nil }
@@ -155,6 +161,26 @@ public struct StateReader: Sendable {
             case .stream(let stream): try stream.read(name, inPieces: readPieces)
             }
         return value ?? current
+    }
+
+    /// Returns true if the snapshot has a reference to rows on disk in place of a map.
+    package func isReferenceToRows(_ name: String) throws -> Bool {
+        if case .stream(let stream) = source, !stream.kept.has(name) {
+            if try stream.comesInPieces(name) { return false }
+            _ = try stream.bytes(of: name)
+        }
+        return try kept.withBytes(of: name) { bytes in
+            var reader = WireReader(bytes)
+            if case .bytes = try reader.readHead() { return true } else { return false }
+        } == true
+    }
+
+    /// The properties that are in memory.
+    private var kept: SavedState {
+        switch source {
+        case .saved(let saved): saved
+        case .stream(let stream): stream.kept
+        }
     }
 
     /// Reads a stored map, of which a snapshot has either the entries or a reference. Returns false if the snapshot lacks the property.

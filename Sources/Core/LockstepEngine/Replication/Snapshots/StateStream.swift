@@ -27,6 +27,11 @@ final class StateStream: Sendable {
         try state.withLock { state in try state.find(name) && state.readEntries(body) }
     }
 
+    /// Returns true if a property is the next to arrive, and arrives in pieces.
+    func comesInPieces(_ name: String) throws -> Bool {
+        try state.withLock { state in try state.find(name) && state.peek()?.head != nil }
+    }
+
     /// The name of the property that comes next, nil if none comes.
     var nextName: String? {
         get throws { try state.withLock { try $0.peek()?.name } }

@@ -8,6 +8,9 @@ public struct StateWriter: ~Copyable, Sendable {
     /// Nil unless the writer only looks for stored maps.
     private var storedProperties: [StoredProperty]?
 
+    /// True if the writer ignores all properties but stored maps.
+    package var takesOnlyStoredMaps: Bool { storedProperties != nil }
+
     /// Returns the stored maps among the properties that `write` adds.
     package static func storedProperties(_ write: (inout StateWriter) -> Void) -> [StoredProperty] {
         var writer = StateWriter()
@@ -86,6 +89,8 @@ package struct CapturedState: Sendable {
         /// The value, if it can be written in pieces.
         let pieces: @Sendable () -> (any Pieces)?
 
+        var entryCount: Int? { stored?.knownCount ?? pieces()?.head.count }
+
         /// The type of `LockstepCollections` that should replace the value, if that is a large standard collection. An update
         /// copies such a collection whole while it is captured.
         var replacement: String? {
@@ -112,7 +117,7 @@ package struct CapturedState: Sendable {
 
     /// The number of elements in the actor's own collections, without those of nested collections.
     var entryCount: Int {
-        fields.reduce(0) { $0 + ($1.name.hasPrefix("lockstep.") ? 0 : $1.pieces()?.head.count ?? 0) }
+        fields.reduce(0) { $0 + ($1.name.hasPrefix("lockstep.") ? 0 : $1.entryCount ?? 0) }
     }
 
     /// The state without its large standard collections.

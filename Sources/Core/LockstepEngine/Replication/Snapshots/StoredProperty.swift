@@ -11,6 +11,10 @@ package protocol StoredCollection: ShapedCollection, Sendable {
 
     var databaseType: any StateDatabase.Type { get }
 
+    /// The object in which a database finds and replaces the rows.
+    var rowsObject: AnyObject { get }
+    /// The number of entries; nil if the map does not count them.
+    var knownCount: Int? { get }
     /// The number of entries; nil if the map belongs to a database.
     var countInMemory: Int? { get }
 

@@ -21,7 +21,7 @@ extension GroupHistory {
         let oldest: Snapshot? =
             switch retention {
             case .snapshots(let count): snapshots.suffix(count).first
-            case .bytes(let limit): snapshots.first { bytes(from: $0) <= limit } ?? last
+            case .bytes(let limit): snapshots.first { bytes(from: $0) - last.databaseFiles.bytes <= limit } ?? last
             case .age(let age): snapshots.last { last.position.time - $0.position.time >= age.nanoseconds }
             case .everything: nil
             }
@@ -39,25 +39,30 @@ extension GroupHistory {
     }
 
     /// Forgets the history that need not be kept.
-    mutating func keep(_ retention: GroupOptions.SnapshotPolicy.Retention) {
+    mutating func keep(_ retention: GroupOptions.SnapshotPolicy.Retention, andEntriesAfter held: UInt64? = nil) {
         guard let oldest = oldestSnapshot(in: retention) else { return }
-        guard let last = snapshots.last, !last.databaseFiles.isEmpty else { return removeAll(before: oldest) }
+        let heldBytes = held.map(logBytes(after:)) ?? 0
+        guard let last = snapshots.last, !last.databaseFiles.isEmpty else {
+            return removeAll(before: oldest, keepingLogBytes: heldBytes)
+        }
         // Such snapshots are cheap and frequent. Without more of the log, each short absence of a member would cost a whole transfer.
         switch retention {
-        case .snapshots(...1): removeAll(before: oldest)
-        case .snapshots: removeAll(before: oldest, keepingLogBytes: max(Self.keptLogBytesMin, last.bytes / 10))
+        case .snapshots(...1): removeAll(before: oldest, keepingLogBytes: heldBytes)
+        case .snapshots:
+            removeAll(before: oldest, keepingLogBytes: max(Self.keptLogBytesMin, last.bytes / 10, heldBytes))
         case .bytes, .age, .everything:
-            removeAll(before: oldest)
+            removeAll(before: oldest, keepingLogBytes: heldBytes)
             thinOutSnapshots()
         }
     }
 
-    /// Forgets the third latest snapshot, if it spares a reader of the past less of the log than its files may come to take.
+    /// Forgets the third latest snapshot, if it spares a reader of the past less of the log than its files may come to take. A gap stays
+    /// short enough to be replayed within seconds.
     private mutating func thinOutSnapshots() {
         guard case let place = snapshots.count - 3, place > 0 else { return }
         let gap =
             logBytes(after: snapshots[place - 1].position.index) - logBytes(after: snapshots[place].position.index)
-        if gap < snapshots[place].bytes / 2 { removeSnapshot(at: place) }
+        if gap < min(snapshots[place].bytes / 2, Self.keptLogBytesMin) { removeSnapshot(at: place) }
     }
 }
 

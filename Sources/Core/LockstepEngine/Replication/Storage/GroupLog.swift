@@ -41,6 +41,8 @@ package final class GroupLog: Sendable {
         var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
         /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
         var snapshotCost: Int?
+        /// The index after which the entries are kept for a member that catches up, and the time at which that ends at the latest.
+        var hold: (index: UInt64, deadline: Int64)?
         /// The time before which ``requestEarlySnapshot()`` causes no snapshot.
         var pauseEnd: Int64 = 0
         /// The index of the first snapshot after the damage that was found since the start; nil until that snapshot is written.
@@ -179,6 +181,18 @@ package final class GroupLog: Sendable {
         history.stored = stored
     }
 
+    // MARK: - Entries for other members
+
+    /// Keeps the entries after an index for the next round of a state transfer, unless the disk is tight.
+    func holdEntries(after index: UInt64, until deadline: Int64) {
+        let first = min(index, heldIndex ?? .max)
+        state.withLock { $0.hold = (first, deadline) }
+    }
+
+    func releaseEntries() { state.withLock { $0.hold = nil } }
+
+    private var heldIndex: UInt64? { state.withLock { $0.hold }.flatMap { now() < $0.deadline ? $0.index : nil } }
+
     // MARK: - Votes
 
     /// Records a vote after the group's queued entries, and calls `done` when both are durable.
@@ -292,11 +306,12 @@ package final class GroupLog: Sendable {
         state.withLock { $0.pauseEnd = now() + pause }
         let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
         let freesSpace = cause == .freeingSpace || node.diskWatch.pressure > .normal
+        let held = node.diskWatch.pressure == .normal ? heldIndex : nil
         let retention = (freesSpace ? retentionWhenFreeing : nil) ?? policy.retention
         let add: @Sendable (inout GroupHistory) -> Void = { history in
             history.add(file.snapshot)
             history.add(notes)
-            history.keep(retention)
+            history.keep(retention, andEntriesAfter: held)
             if let verdict { history.stored.snapshotVerdict = verdict }
         }
         node.apply((group.name, add), in: session) { [self] failure in

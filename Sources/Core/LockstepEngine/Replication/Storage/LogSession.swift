@@ -20,6 +20,10 @@ package final class LogSession: Sendable {
     let snapshotBase = Mutex<SnapshotBase?>(nil)
     /// Nil unless the replica is being loaded.
     let loadProgress = Mutex<LoadProgress?>(nil)
+    /// True while a loaded replica waits for a further round of its state transfer.
+    let awaitsEntries = Atomic(false)
+    /// The bytes that the present round has received, and those that it has run.
+    let roundWork = Atomic(0)
     /// Nil unless a mirror follows the log.
     package let observer = Mutex<Observer?>(nil)
 
@@ -61,6 +65,12 @@ package final class LogSession: Sendable {
         log.node.append(record, in: self)
         if log.node.fence != nil { observer.withLock { $0?.receive(record) } }
         if !log.node.rules.contains(.persistedBeforePublished) { notePersisted(record.end.index) }
+    }
+
+    /// Notes progress of a state transfer, for which the senders may be waiting.
+    func noteRoundWork(bytes: Int) {
+        roundWork.add(bytes, ordering: .relaxed)
+        wake()
     }
 
     func notePersisted(_ index: UInt64) {

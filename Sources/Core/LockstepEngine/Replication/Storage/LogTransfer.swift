@@ -1,6 +1,7 @@
 import LockstepLog
 import LockstepProtocol
 import Logging
+import Synchronization
 
 /// The state transfer of a durable group, from disk to disk: the entries that the receiver lacks. If the sender no longer has all of
 /// them, or if they are too many, the receiver begins anew with the snapshots that its retention asks for, and the entries between them.
@@ -11,11 +12,21 @@ private enum LogTransfer: Codable {
     case databaseFile(name: String)
     /// A database file that the snapshot before has too.
     case sharedDatabaseFile(name: String)
+    /// A database file that the receiver has from an interrupted transfer.
+    case receivedDatabaseFile(fingerprint: UInt64)
     /// A layer, whose frames follow.
     case layer
     case frame(bytes: Int)
     case record(start: LogPosition, end: LogPosition, bytes: Int)
     case end(LogPosition)
+
+    /// The position from which this part and the later parts have only entries; nil if this part is of a snapshot.
+    var startOfEntries: LogPosition? {
+        switch self {
+        case .record(let start, _, _), .end(let start): start
+        default: nil
+        }
+    }
 }
 
 /// The beginning of a transfer.
@@ -25,16 +36,23 @@ private struct LogSender: Codable {
     let outline: LogOutline
     /// The verdict that the sender's snapshots agree with.
     let verdict: VerdictID?
+    /// The fingerprints of the receiver's files that this transfer leaves out.
+    let reusedFiles: Set<UInt64>?
 }
 
 extension GroupLog {
+    /// The time within which a member is expected to load a transferred state, and to ask for the later entries.
+    private static let loadTimeMax = Duration.seconds(1800)
+
     /// Returns the part of a request for the state that tells which entries this node has.
     func request(acceptingLess: Bool) -> LogRequest {
         let history = reader.history
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
-            snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom)
+            snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
+            isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
+            receivedFiles: ReceivedFiles.fingerprints(in: history))
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -61,6 +79,8 @@ extension GroupLog {
         upTo end: LogPosition, for request: LogRequest, requiring verdict: VerdictID?,
         to open: (_ bytes: Int) throws -> OutgoingState
     ) throws {
+        holdEntries(after: end.index, until: .max)
+        defer { holdEntries(after: end.index, until: Self.loadTimeMax.deadline) }
         let reader = sharingReader
         let history = reader.history
         guard let last = history.snapshots.last(where: { $0.position.index <= end.index }) else {
@@ -83,23 +103,31 @@ extension GroupLog {
         let oldest = max(first.position, (history.oldestSnapshot(in: retention) ?? last).position)
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
+        let takesAllEntries = request.isLoaded == true && !mayFillDisk
         let isEnough =
             !needsSnapshot && !mayBeWrong && common > 0 && common >= max(request.firstSnapshot, firstIndex)
-            && history.logBytes(after: common) <= history.bytes(from: snapshots[0])
+            && (takesAllEntries || history.logBytes(after: common) <= history.bytes(from: snapshots[0]))
         guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
             throw StateInterruption.isNotReady
         }
         let start = isEnough ? min(common, end.index) : last.position.index
-        let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0])
+        let reused = Set(snapshots.flatMap(\.databaseFiles)).filter {
+            request.receivedFiles?.contains($0.fingerprint) == true
+        }
+        let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0]) - reused.bytes
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
         try chunks.write {
-            try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline, verdict: verdict))
+            try $0.write(
+                LogSender(
+                    build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
+                    reusedFiles: Set(reused.map(\.fingerprint))))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
             let shared = zip(former?.layers ?? [], snapshot.layers).count(where: ==)
             try chunks.write(.snapshot(snapshot.position, sharedLayers: shared, isLast: snapshot == last))
-            try chunks.write(snapshot.databaseFiles, after: Set(former?.databaseFiles ?? []), in: reader)
+            try chunks.write(
+                snapshot.databaseFiles, after: Set(former?.databaseFiles ?? []), reusing: reused, in: reader)
             for layer in snapshot.layers.dropFirst(shared) {
                 try chunks.write(.layer)
                 var frames = try reader.open(layer)
@@ -116,14 +144,22 @@ extension LogSession {
     /// Writes the history that another member sends into this log. It blocks.
     ///
     /// - Parameters:
+    ///   - loadedEnd: The position that a loaded replica has reached, after which only entries may follow; nil for any transfer.
     ///   - check: The check of the other members' calls; nil if all replicas run one build.
     ///   - decode: Reads a snapshot into an instance that is dropped.
-    func receive(_ incoming: IncomingState, _ check: CallCheck?, decode: (LoggedState) throws -> Void) throws {
+    func receive(
+        _ incoming: IncomingState, after loadedEnd: LogPosition?, _ check: CallCheck?,
+        decode: (LoggedState) throws -> Void
+    ) throws {
         var chunks = StateChunkReader(incoming)
         defer { chunks.finish() }
         let sender: LogSender = try chunks.read { try $0.read() }
         try log.checkMarks(against: sender.outline)
         var part: LogTransfer = try chunks.read { try $0.read() }
+        if let loadedEnd, part.startOfEntries != loadedEnd || sender.skipped != log.reader.history.stored.skipped {
+            // The next transfer loads the replica anew.
+            throw StateInterruption.isNotReady
+        }
         var snapshotBytes = 0
         switch part {
         case .snapshot:
@@ -143,7 +179,7 @@ extension LogSession {
                 history.add(notes)
                 log.adopt(&history, skipping: sender.skipped)
             }
-        case .databaseFile, .sharedDatabaseFile, .layer, .frame: break
+        case .databaseFile, .sharedDatabaseFile, .receivedDatabaseFile, .layer, .frame: break
         }
         let start = log.reader.history.end
         let calls = check ?? CallCheck(log.schema, after: [log.formerSchema].compactMap(\.self))
@@ -157,6 +193,7 @@ extension LogSession {
             let record = LogRecord(start: end, end: next, bytes: try chunks.readBytes(count))
             try release?.check(received: record)
             append(record)
+            noteRoundWork(bytes: count)
             if (queued + count) >> 22 > queued >> 22 { try wait() }
             part = try chunks.read { try $0.read() }
             end = next
@@ -179,6 +216,7 @@ extension LogSession {
         check: (HistoryReader) throws -> Void
     ) throws -> Int {
         let store = log.node.store
+        var received = try ReceivedFiles(reusing: sender.reusedFiles ?? [], in: self)
         var reader = log.reader
         var snapshots = [Snapshot]()
         var files = [SnapshotWriter]()
@@ -187,7 +225,7 @@ extension LogSession {
             guard case .snapshot(let position, let shared, let isLast) = part else { throw Self.outOfPlace }
             var layers = Array(snapshots.last?.layers.prefix(max(shared, 0)) ?? [])
             part = try chunks.read { try $0.read() }
-            let database = try receiveDatabase(with: &part, after: snapshots.last, &chunks)
+            let database = try receiveDatabase(with: &part, after: snapshots.last, &received, &chunks)
             while case .layer = part {
                 let file = try store.makeSnapshot(at: position, over: layers)
                 part = try chunks.readFrames(file.append)
@@ -232,7 +270,8 @@ extension LogSession {
 
     /// Writes the database files that come next, and returns all such files of their snapshot.
     private func receiveDatabase(
-        with part: inout LogTransfer, after former: Snapshot?, _ chunks: inout StateChunkReader
+        with part: inout LogTransfer, after former: Snapshot?, _ received: inout ReceivedFiles,
+        _ chunks: inout StateChunkReader
     ) throws -> (files: [DatabaseFile], writers: [DatabaseFile.Writer]) {
         let shared = Dictionary(grouping: former?.databaseFiles ?? [], by: \.name)
         var files: [DatabaseFile] = []
@@ -243,12 +282,17 @@ extension LogSession {
                 guard let file = shared[name]?.first else { throw Self.outOfPlace }
                 files.append(file)
                 part = try chunks.read { try $0.read() }
+            case .receivedDatabaseFile(let fingerprint):
+                guard let file = received[fingerprint] else { throw Self.outOfPlace }
+                files.append(file)
+                part = try chunks.read { try $0.read() }
             case .databaseFile(let name):
                 let writer = try DatabaseFile.Writer(named: name, in: log.node.store)
                 part = try chunks.readFrames(writer.append)
                 try writer.finish()
                 writers.append(writer)
                 files.append(writer.result)
+                try received.add(writer.result)
             default: return (files, writers)
             }
         }
@@ -269,12 +313,19 @@ extension StateChunkReader {
 }
 
 extension StateChunkWriter {
-    fileprivate mutating func write(_ files: [DatabaseFile], after sent: Set<DatabaseFile>, in reader: HistoryReader)
+    fileprivate mutating func write(
+        _ files: [DatabaseFile], after sent: Set<DatabaseFile>, reusing reused: Set<DatabaseFile>,
+        in reader: HistoryReader
+    )
         throws
     {
         for file in files {
             guard !sent.contains(file) else {
                 try write(.sharedDatabaseFile(name: file.name))
+                continue
+            }
+            guard !reused.contains(file) else {
+                try write(.receivedDatabaseFile(fingerprint: file.fingerprint))
                 continue
             }
             try write(.databaseFile(name: file.name))

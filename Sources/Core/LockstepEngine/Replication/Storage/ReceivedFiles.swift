@@ -1,0 +1,50 @@
+import LockstepLog
+
+/// The database files that a transfer has brought so far. The manifest names them, so that the transfer resumes even after a restart.
+struct ReceivedFiles {
+    /// The most files that a request names, so that it fits into a message.
+    private static let namedMax = 4096
+    /// The size of the files for which the manifest is written once.
+    private static let stepBytes = 32 << 20
+
+    private let session: LogSession
+    private let reused: [UInt64: DatabaseFile]
+    private var unrecorded: [DatabaseFile] = []
+
+    /// Returns the fingerprints of the largest files that earlier transfers have left.
+    static func fingerprints(in history: GroupHistory) -> Set<UInt64>? {
+        history.receivedFiles.map { Set($0.sorted { $0.bytes > $1.bytes }.prefix(namedMax).map(\.fingerprint)) }
+    }
+
+    /// Keeps the files of earlier transfers that the sender leaves out, and removes the other files. It blocks.
+    ///
+    /// - Throws: ``StateInterruption`` if such a file is missing or damaged. The next request does not name it.
+    init(reusing wanted: Set<UInt64>, in session: LogSession) throws {
+        self.session = session
+        let reader = session.log.reader
+        // A file that cannot be read is sent again.
+        let intact = (reader.history.receivedFiles ?? []).filter {
+            wanted.contains($0.fingerprint) && (try? reader.verify($0)) != nil
+        }
+        reused = Dictionary(intact.map { ($0.fingerprint, $0) }) { first, _ in first }
+        if reader.history.receivedFiles != nil { try session.wait { $0.receivedFiles = intact } }
+        guard reused.count == wanted.count else { throw StateInterruption.isNotReady }
+    }
+
+    subscript(fingerprint: UInt64) -> DatabaseFile? { reused[fingerprint] }
+
+    /// Adds a finished file, whose writer must outlive this value. It blocks.
+    mutating func add(_ file: DatabaseFile) throws {
+        unrecorded.append(file)
+        guard unrecorded.bytes >= Self.stepBytes else { return }
+        try session.log.node.store.disk.sync()
+        try session.wait { [files = exchange(&unrecorded, with: [])] in
+            $0.receivedFiles = ($0.receivedFiles ?? []) + files
+        }
+    }
+}
+
+extension DatabaseFile {
+    /// A number that is the same for all copies of the file.
+    var fingerprint: UInt64 { StableHash.of("\(name) \(bytes) \(checksum)") }
+}

@@ -1,0 +1,23 @@
+import Synchronization
+
+/// The hashes of the database files of one snapshot. The next snapshot shares most of those files.
+final class FileHashes: Sendable {
+    private let known = Mutex<[DatabaseFile: [UInt8]]>([:])
+
+    /// Returns the SHA-256 chain over the pieces of a file.
+    func hash(of file: DatabaseFile, in reader: HistoryReader, using algorithms: SigningAlgorithms) throws(LogError)
+        -> [UInt8]
+    {
+        if let hash = known.withLock({ $0[file] }) { return hash }
+        var hash = [UInt8](repeating: 0, count: SigningAlgorithms.hashBytes)
+        var pieces = try reader.open(file)
+        while let piece = try pieces.next() { hash = piece.withUnsafeBytes { algorithms.hash(hash, $0) } }
+        known.withLock { $0[file] = hash }
+        return hash
+    }
+
+    func keep(only files: [DatabaseFile]) {
+        let kept = Set(files)
+        known.withLock { $0 = $0.filter { kept.contains($0.key) } }
+    }
+}

@@ -1,0 +1,48 @@
+import Dispatch
+import Glibc
+import Lockstep
+import LockstepFiles
+import Synchronization
+
+/// Decides which files the kernel may cache, and drops their pages when they have changed. `docs/internals/files.md` has the rules.
+final class PageCache: Sendable {
+    /// The most files that are remembered. A file that is forgotten only loses its pages at its next use.
+    private static let filesMax = 1 << 16
+    /// The age from which no further change can have the same time, even through a node whose clock is behind.
+    private static let settlingTime = Duration.seconds(1)
+
+    private let patterns: [String]
+    /// The files whose names match, each with the time of the change that its pages show at least; nil if the pages may be older.
+    private let files = Mutex<[UInt64: Timestamp?]>([:])
+
+    /// - Parameter patterns: The names of the cached files, with the wildcards of a shell.
+    init(patterns: [String]) { self.patterns = patterns }
+
+    /// Notes the result of a lookup, which the kernel makes before it opens a file.
+    func note(_ file: FileAttributes, named name: [UInt8]) {
+        guard file.kind == .file, case let name = String(decoding: name, as: UTF8.self),
+            patterns.contains(where: { fnmatch($0, name, 0) == 0 })
+        else { return }
+        files.withLock { files in
+            guard files[file.id] == nil else { return }
+            if files.count >= Self.filesMax, let other = files.keys.first { files[other] = nil }
+            files[file.id] = .some(nil)
+        }
+    }
+
+    func contains(_ file: UInt64) -> Bool { files.withLock { $0[file] != nil } }
+
+    /// Returns when the kernel has no pages of a file that are older than some attributes.
+    ///
+    /// - Parameter asked: A time before the attributes were read.
+    func validate(_ file: FileAttributes, asked: Timestamp, in session: FuseSession) async {
+        guard files.withLock({ $0[file.id] }) != file.changed else { return }
+        await withCheckedContinuation { continuation in
+            DispatchQueue.global().async {
+                session.dropPages(of: file.id)
+                continuation.resume()
+            }
+        }
+        files.withLock { $0[file.id] = .some(file.changed + Self.settlingTime < asked ? file.changed : nil) }
+    }
+}

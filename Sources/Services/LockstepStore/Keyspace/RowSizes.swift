@@ -1,0 +1,26 @@
+import LockstepShards
+
+// Decides which values of a store on disk stay in memory. A command decodes the whole row of its key, so a large container cannot be a row.
+
+extension Entry: RowSized {
+    var rowBytes: Int? {
+        switch value {
+        case .string(let bytes): bytes.count
+        case .pages(let string): string.count <= RowLimits.bytes ? string.count : nil
+        case .list(let list): list.rowBytes { $0.count }
+        case .set(let set): set.numbers.packedBytes ?? set.numbers.rowBytes { $0.key.count }
+        case .hash(let hash): hash.fields.packedBytes ?? hash.fields.rowBytes { $0.key.count + $0.value.value.count }
+        case .sortedSet(let set): set.scores.packedBytes ?? set.scores.rowBytes { $0.key.count }
+        case .stream(let stream):
+            stream.groups.isEmpty && stream.receipts.isEmpty ? stream.entries.rowBytes { $0.value.byteCount } : nil
+        }
+    }
+}
+
+extension Revision: RowSized {
+    var rowBytes: Int? { string?.count ?? 0 }
+}
+
+extension Backlog: RowSized {
+    var rowBytes: Int? { nil }
+}
