@@ -100,7 +100,8 @@ package struct HistoryReader: Sendable {
             verdicts[layer] = verdict
             return verdict
         }
-        let readsAllFiles = history.needsScrub == true
+        // The check of the signatures reads all files too, and could not repair the history.
+        let readsAllFiles = history.needsScrub == true || history.signedHead != nil
         func isFileIntact(_ file: DatabaseFile) throws -> Bool {
             try isIntact { if readsAllFiles || !file.hasRows { try verify(file) } else { _ = try open(file) } }
         }

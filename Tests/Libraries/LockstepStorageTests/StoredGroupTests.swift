@@ -51,6 +51,32 @@ struct StoredGroupTests {
         }
     }
 
+    @Test("A signed history covers the rows")
+    func signed() async throws {
+        let folder = try TemporaryFolder()
+        let key = try SignerKey(name: "test", using: .swiftCrypto)
+        _ = FileManager.default.createFile(
+            atPath: "\(folder.path)/key", contents: Data(key.text.utf8), attributes: [.posixPermissions: 0o600])
+        var options = GroupOptions(durability: .everyMember)
+        options.signing = GroupOptions.HistorySigning(keyFile: "\(folder.path)/key")
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let archive = try await cluster.host("archive", options: options) { Archive(actorSystem: $0) }
+            for start in [0, 300] {
+                try await archive["a"].add(start..<start + 300)
+                try await archive["a"].group.takeSnapshot()
+            }
+            try await cluster.restart()
+            #expect(try await archive["a"].has(exactly: 0..<600))
+            let directory = try cluster.directory(of: "a")
+            try await cluster.crash(["a"])
+            try flipBit(in: databaseFiles(named: ".sst", in: directory)[0])
+            let reader = try LogStore.open(LocalDisk(directory), .read).reader(of: "archive")
+            #expect(throws: LogError.self) {
+                try reader.verifySignatures(of: "archive", with: [key.verifier], from: 0, using: .swiftCrypto)
+            }
+        }
+    }
+
     @Test("A node that has missed several snapshots gets only the log")
     func shortAbsence() async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in

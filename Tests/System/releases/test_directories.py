@@ -9,6 +9,7 @@ Never write the archive of a released version again.
 """
 
 import contextlib
+import itertools
 import signal
 import tarfile
 from pathlib import Path
@@ -59,10 +60,12 @@ def mounted(store):
             end_together([mount], by=signal.SIGTERM)
 
 
-@pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
+@pytest.fixture(scope="module", params=itertools.product(ARCHIVES, [[], ["--on-disk"]]), ids=lambda case: "".join([case[0].name, *case[1]]))
 def store(request):
+    archive, options = request.param
     store = new_store()
-    run("tar --extract --file", request.param, "--directory", store.folder)
+    store.options += options
+    run("tar --extract --file", archive, "--directory", store.folder)
     with store:
         yield store
 

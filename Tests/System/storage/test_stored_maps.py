@@ -1,20 +1,19 @@
 """Stored maps in real processes: at real size, and under power cuts. The tests print the figures of `Benchmarks/README.md`."""
 
 import contextlib
-import fcntl
 import os
 import random
 import re
 import shutil
 import signal
 import statistics
-import struct
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from power import POWER_CUT_AIMS, forget_unsynced
 
 from harness.ports import free_ports
 from harness.processes import end_together, run, run_lockstep
@@ -24,9 +23,6 @@ from harness.waiting import until
 NAMES = "abc"
 CONTAINER = 256 << 20
 ROW = 16_000
-# The request and the flag with which ext4 forgets all that was not synced.
-EXT4_IOC_SHUTDOWN = 0x8004587D
-EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
 
 class Shelves:
@@ -187,17 +183,6 @@ def test_short_updates_of_large_rows_are_refused_before_the_disk_is_full(shelves
     assert shelves.check(20_000) == first
 
 
-def cut_power(shelves, aim):
-    """Lets the file system forget all that was not synced, at once or when a new name with the part `aim` has appeared."""
-    known = set(os.listdir(shelves.data / "a"))
-    until(lambda: not aim or any(aim in name for name in set(os.listdir(shelves.data / "a")) - known), interval=0.0002)
-    time.sleep(random.choice([0, 0.001, 0.003]))
-    folder = os.open(shelves.data, os.O_RDONLY)
-    fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
-    os.close(folder)
-    end_together(shelves.nodes.values())
-
-
 def renew_until_the_end(shelves, name, keys):
     """Returns the last sum of generations with which a node has answered."""
     answered = 0
@@ -222,8 +207,8 @@ def test_power_cuts_lose_no_answered_update_and_repeat_none(shelves, tmp_path, p
         with ThreadPoolExecutor() as pool:
             loads = [pool.submit(renew_until_the_end, shelves, name, keys) for name in NAMES]
             time.sleep(random.uniform(0.05, 0.4))
-            # RocksDB makes its checkpoint in a folder "….tmp". The links come next, and then the manifest.
-            cut_power(shelves, [None, ".tmp", None, "database-"][turn % 4])
+            forget_unsynced(shelves.data / "a", POWER_CUT_AIMS[turn % len(POWER_CUT_AIMS)])
+            end_together(shelves.nodes.values())
         answered = max(answered, *(load.result() for load in loads))
         assert {node.returncode for node in shelves.nodes.values()} <= {-signal.SIGKILL, os.EX_IOERR}
         shelves.kill()

@@ -133,6 +133,7 @@ def disturb(store, clients, draw, faults):
         pytest.param(Store, 2, 15, 1, id="briefly", marks=pytest.mark.quick),
         pytest.param(Store, 1, 30, 1, id="one_shard"),
         pytest.param(Store, 3, 30, 2, id="three_shards"),
+        pytest.param(lambda *options: Store(*options, "--on-disk"), 3, 30, 5, id="on_disk"),
         pytest.param(StoreOnHosts, 3, 45, 3, id="partitions", marks=pytest.mark.isolated),
     ],
 )

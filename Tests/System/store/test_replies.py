@@ -91,10 +91,11 @@ class Comparison:
 
 
 @pytest.mark.parametrize(("shards", "count", "seed"), [(1, 50_000, 1), (4, 20_000, 2)], ids=["one_shard", "four_shards"])
-def test_the_store_and_valkey_give_the_same_replies(shards, count, seed, valkey, option):
+@pytest.mark.parametrize("storage", [[], ["--on-disk"]], ids=["memory", "disk"])
+def test_the_store_and_valkey_give_the_same_replies(shards, storage, count, seed, valkey, option):
     shards = option("shards", shards)
     generator = Generator(option("seed", seed))
-    with Store(f"--shards={shards}") as store:
+    with Store(f"--shards={shards}", *storage) as store:
         comparison = Comparison(store.connect(1), valkey, has_shards=shards > 1)
         for _ in range(option("commands", count)):
             comparison.run(generator.command())

@@ -28,7 +28,7 @@ extension GroupOptions {
         public enum Retention: Sendable, Hashable, Codable {
             /// This many snapshots, and the log from the oldest of them on.
             case snapshots(Int)
-            /// As many snapshots, with their log, as fit into this many bytes.
+            /// As many snapshots, with their log, as fit into this many bytes. The present rows of stored maps do not count.
             case bytes(Int)
             /// At least this much time before the last snapshot.
             case age(Duration)

@@ -1,0 +1,68 @@
+"""Files that the kernel caches, such as the weights of a model."""
+
+import errno
+import fcntl
+import mmap
+import os
+import time
+
+import pytest
+
+from harness.waiting import until
+
+
+def mapped(path):
+    with open(path, "rb") as file:
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+
+
+def test_a_read_sees_each_change_even_with_the_same_size_and_time_and_a_mapping_follows(folders):
+    ours, theirs = (folder / "a.npy" for folder in folders)
+    theirs.write_bytes(b"0000")
+    with open(ours, "rb") as reader, open(theirs, "r+b") as writer, mapped(ours) as mapping:
+        for number in range(1000, 1100):
+            os.pwrite(writer.fileno(), b"%d" % number, 0)
+            os.utime(theirs, (1, 1))
+            assert os.pread(reader.fileno(), 4, 0) == b"%d" % number
+        os.pwrite(writer.fileno(), b"last", 0)
+        until(lambda: mapping[:] == b"last", "the mapping shows the change")
+        os.pwrite(writer.fileno(), b"longer", 0)
+        with pytest.raises(OSError) as refusal:
+            os.pread(reader.fileno(), 6, 0)
+        assert refusal.value.errno == errno.ESTALE
+    assert ours.read_bytes() == b"longer"
+
+
+def test_a_shared_mapping_for_writing_is_refused(folders):
+    (folders[0] / "a.npy").write_bytes(b"a")
+    with mapped(folders[0] / "a.npy"), open(folders[0] / "a.npy", "r+b") as file, pytest.raises(OSError) as refusal:
+        mmap.mmap(file.fileno(), 0)
+    assert refusal.value.errno == errno.ENODEV
+
+
+def test_an_unchanged_file_keeps_its_pages(cluster):
+    cluster = cluster()
+    folder = cluster.mount("--cache", "weights-*")
+    (folder / "weights-1").write_bytes(b"w" * 100_000)
+    # The pages of a file that has just changed are not kept.
+    time.sleep(1.1)
+    (folder / "weights-1").read_bytes()
+    with mapped(folder / "weights-1") as mapping, cluster.processes[folder].stopped():
+        assert mapping[:] == b"w" * 100_000
+
+
+def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_changed(cluster):
+    cluster = cluster()
+    lost, other = cluster.mount("--session-timeout", "1s"), cluster.mount()
+    for name in ["a.safetensors", "locked", "changed"]:
+        (lost / name).write_bytes(b"old")
+    with mapped(lost / "a.safetensors") as mapping, open(lost / "locked", "rb") as locked, open(lost / "changed", "rb") as changed:
+        fcntl.flock(locked, fcntl.LOCK_EX)
+        with cluster.processes[lost].stopped(), open(other / "locked") as waiter:
+            fcntl.flock(waiter, fcntl.LOCK_EX)
+        (other / "changed").write_bytes(b"new")
+        assert mapping[:] == b"old"
+        for file in [locked, changed]:
+            with pytest.raises(OSError) as refusal:
+                file.read()
+            assert refusal.value.errno == errno.ESTALE
