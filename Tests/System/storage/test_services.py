@@ -14,8 +14,8 @@ from pathlib import Path
 
 import confluent_kafka as kafka
 import pytest
-from power import POWER_CUT_AIMS, forget_unsynced
 
+from harness.power import POWER_CUT_AIMS, forget_unsynced
 from harness.processes import end_together, run, run_lockstep
 from harness.store import NODES, KafkaStore, start_mount
 from harness.waiting import repeating, until

@@ -13,9 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from power import POWER_CUT_AIMS, forget_unsynced
 
 from harness.ports import free_ports
+from harness.power import POWER_CUT_AIMS, forget_unsynced
 from harness.processes import end_together, run, run_lockstep
 from harness.programs import LOCKSTEP, built
 from harness.waiting import until

@@ -14,6 +14,8 @@ final class RowCache: Sendable {
         let key: RowKey
         /// Nil if the table lacks the key.
         let value: [UInt8]?
+
+        var byteCount: Int { rowBytes + key.bytes.count + (value?.count ?? 0) }
     }
 
     private struct State {
@@ -28,7 +30,7 @@ final class RowCache: Sendable {
         func has(_ table: Table.ID) -> Bool { revisions[table.number] == table.revision }
 
         mutating func add(_ row: Row, as hash: UInt64, within share: StorageMemory.Share) {
-            bytes.young += size(of: row) - size(of: young.updateValue(row, forKey: hash))
+            bytes.young += row.byteCount - (young.updateValue(row, forKey: hash)?.byteCount ?? 0)
             if 2 * bytes.young > share.limit(using: bytes.young + bytes.old) {
                 old = exchange(&young, with: [:])
                 bytes = (0, bytes.young)
@@ -37,13 +39,10 @@ final class RowCache: Sendable {
 
         mutating func removeOld(_ hash: UInt64) -> Row? {
             let row = old.removeValue(forKey: hash)
-            bytes.old -= size(of: row)
+            bytes.old -= row?.byteCount ?? 0
             return row
         }
 
-        private func size(of row: Row?) -> Int {
-            row.map { rowBytes + $0.key.bytes.count + ($0.value?.count ?? 0) } ?? 0
-        }
     }
 
     private let state = Mutex(State())

@@ -35,8 +35,8 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     // MARK: - One key
 
     func value(for key: Key, digest: UInt64) -> Value? {
+        guard map.box.rows.withLock({ $0.hasSlot(of: digest) }) else { return nil }
         let rows = map.box.value
-        guard rows.hasSlot(of: digest) else { return nil }
         return rows.orAbandon { try rows.value(for: RowKey(key, digest)).map { try map.decode($0, of: key) } }
     }
 

@@ -6,7 +6,7 @@ import random
 import struct
 import time
 
-from harness.waiting import until
+from .waiting import until
 
 # The request and the flag with which ext4 forgets all that was not synced.
 EXT4_IOC_SHUTDOWN = 0x8004587D
