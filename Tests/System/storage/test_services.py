@@ -15,6 +15,7 @@ from pathlib import Path
 import confluent_kafka as kafka
 import pytest
 
+from harness.ports import LOOPBACK, free_ports, get_page
 from harness.power import POWER_CUT_AIMS, forget_unsynced
 from harness.processes import end_together, run, run_lockstep
 from harness.store import NODES, KafkaStore, start_mount
@@ -40,7 +41,10 @@ def numbers(megabyte):
 class DiskStore(KafkaStore):
     def __init__(self, *options):
         super().__init__("--on-disk", *options)
-        self.log_starts = {}
+        self.monitoring_ports = [port for port in free_ports(9) if port not in self.ports + self.kafka_ports][: len(NODES)]
+
+    def command(self, node):
+        return [*super().command(node), "--monitoring", f"{LOOPBACK}:{self.monitoring_ports[node]}"]
 
     def settings(self, node):
         return super().settings(node) | {"LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5)}
@@ -64,18 +68,7 @@ class DiskStore(KafkaStore):
         self.start(node)
 
     def wait_for_replicas(self):
-        """Waits until each node has loaded the streams, the files and the keys since its last start."""
-
-        def has_loaded(node):
-            log = self.path(f"{node}.log").read_text()[self.log_starts[node] :]
-            return all(re.search(rf"(?m)^(?=.*is loaded).*group={group}\b", log) for group in ("streams", "files", "store/0"))
-
-        until(lambda: all(map(has_loaded, NODES)), "all replicas are loaded", seconds=600)
-
-    def start(self, node):
-        log = self.path(f"{node}.log")
-        self.log_starts[node] = len(log.read_text()) if log.exists() else 0
-        super().start(node)
+        until(lambda: all(get_page(LOOPBACK, port, "/health/ready")[0] == 200 for port in self.monitoring_ports), "all nodes are ready", seconds=600)
 
     @contextlib.contextmanager
     def mounted(self):
@@ -243,7 +236,7 @@ def test_power_cuts_lose_no_key(processes, tmp_path, option):
                 count = call("INCRBY", "count", 0)
                 assert count >= answered
                 assert call("DBSIZE") == call("EXISTS", "count", *range(1, count + 1)) == count + 1
-            assert "damaged" not in store.path(f"{node}.log").read_text()[store.log_starts[node] :]
+            assert "a log is damaged, and is repaired" not in store.path(f"{node}.log").read_text(errors="replace")
         with ThreadPoolExecutor() as pool:
             loads = [pool.submit(count_until_the_end, store, node) for node in NODES]
             time.sleep(random.uniform(0.05, 0.3))
