@@ -239,7 +239,8 @@ let package = Package(
             "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
-        .swift("Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepLog", "LockstepShards"]),
+        .swift(
+            "Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepShards"]),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(

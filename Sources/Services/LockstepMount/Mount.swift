@@ -308,7 +308,8 @@ package final class Mount: Sendable {
         async throws -> [UInt8]
     {
         nonisolated(nonsending) func attempt() async throws -> [UInt8] {
-            try await tree.call {
+            // A program that reads a mapping would get SIGBUS for an error.
+            try await callUntilAnswered(while: { readers.withLock { $0[handle]?.isCached == true } }) {
                 try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
             }
         }
@@ -324,7 +325,7 @@ package final class Mount: Sendable {
     private nonisolated(nonsending) func reopen(_ handle: UInt64) async throws {
         guard let reader = readers.withLock({ $0[handle] }), !reader.hasLocked,
             let file = try await tree.attributes(at: Location(reader.file.id)), file.size == reader.file.size,
-            file.modified == reader.file.modified
+            reader.isCached || file.modified == reader.file.modified
         else { return }
         let generation = tree.generation
         do {

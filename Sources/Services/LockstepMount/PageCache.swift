@@ -12,18 +12,19 @@ final class PageCache: Sendable {
     private static let settlingTime = Duration.seconds(1)
 
     private let patterns: [String]
-    /// The files whose names match, each with the time of the change that its pages show at least; nil if the pages may be older.
-    private let files = Mutex<[UInt64: Timestamp?]>([:])
+    /// The files whose names match, each with the attributes of the version that its pages show at least; nil if the pages may be older.
+    private let files = Mutex<[UInt64: FileAttributes?]>([:])
 
     /// - Parameter patterns: The names of the cached files, with the wildcards of a shell.
     init(patterns: [String]) { self.patterns = patterns }
 
     /// Notes the result of a lookup, which the kernel makes before it opens a file.
     func note(_ file: FileAttributes, named name: [UInt8]) {
-        guard file.kind == .file, case let name = String(decoding: name, as: UTF8.self),
-            patterns.contains(where: { fnmatch($0, name, 0) == 0 })
-        else { return }
+        guard file.kind == .file else { return }
+        let name = String(decoding: name, as: UTF8.self)
+        let matches = patterns.contains { fnmatch($0, name, 0) == 0 }
         files.withLock { files in
+            guard matches else { return files[file.id] = nil }
             guard files[file.id] == nil else { return }
             if files.count >= Self.filesMax, let other = files.keys.first { files[other] = nil }
             files[file.id] = .some(nil)
@@ -36,13 +37,17 @@ final class PageCache: Sendable {
     ///
     /// - Parameter asked: A time before the attributes were read.
     func validate(_ file: FileAttributes, asked: Timestamp, in session: FuseSession) async {
-        guard files.withLock({ $0[file.id] }) != file.changed else { return }
+        if case let cached?? = files.withLock({ $0[file.id] }) {
+            // The pages of a replaced file are its only copy after a lost session.
+            let isOnlyReplaced = file.linkCount == 0 && file.modified == cached.modified && file.size == cached.size
+            if file.changed == cached.changed || isOnlyReplaced { return }
+        }
         await withCheckedContinuation { continuation in
             DispatchQueue.global().async {
                 session.dropPages(of: file.id)
                 continuation.resume()
             }
         }
-        files.withLock { $0[file.id] = .some(file.changed + Self.settlingTime < asked ? file.changed : nil) }
+        files.withLock { $0[file.id] = .some(file.changed + Self.settlingTime < asked ? file : nil) }
     }
 }

@@ -49,6 +49,25 @@ enum InCents {
     }
 }
 
+struct Login: ShardKey {
+    let name: String
+
+    var keyBytes: [UInt8] { Array(name.lowercased().utf8) }
+
+    static func == (one: Login, other: Login) -> Bool { one.keyBytes == other.keyBytes }
+    func hash(into hasher: inout Hasher) { hasher.combine(keyBytes) }
+}
+
+@Replicated(key: Login.self)
+distributed actor Visitor {
+    private var visits = 0
+
+    distributed func visit() -> Int {
+        visits += 1
+        return visits
+    }
+}
+
 @Suite("Shards on disk", .timeLimit(.minutes(2)))
 struct ShardsOnDiskTests {
     private var onDisk: GroupOptions {
@@ -72,6 +91,17 @@ struct ShardsOnDiskTests {
                 for bank in [disk, memory] { try await cluster.resize(bank, to: count) }
                 try await cluster.restart()
                 #expect(try await Set(disk["a"].all.contents()) == Set(memory["a"].all.contents()))
+            }
+        }
+    }
+
+    @Test("Equal keys with different encodings are one key")
+    func equalKeys() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let visitors = try await cluster.host("visitors", shards: 1, options: onDisk) { Visitor(actorSystem: $0) }[
+                "a"]
+            for (count, name) in zip(1..., ["Ann", "ann", "ANN"]) {
+                #expect(try await visitors[Login(name: name)].visit() == count)
             }
         }
     }

@@ -5,6 +5,7 @@ import fcntl
 import mmap
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -40,15 +41,40 @@ def test_a_shared_mapping_for_writing_is_refused(folders):
     assert refusal.value.errno == errno.ENODEV
 
 
-def test_an_unchanged_file_keeps_its_pages(cluster):
+def test_an_unchanged_file_keeps_its_pages_also_after_it_was_replaced(cluster):
     cluster = cluster()
     folder = cluster.mount("--cache", "weights-*")
     (folder / "weights-1").write_bytes(b"w" * 100_000)
     # The pages of a file that has just changed are not kept.
     time.sleep(1.1)
     (folder / "weights-1").read_bytes()
-    with mapped(folder / "weights-1") as mapping, cluster.processes[folder].stopped():
-        assert mapping[:] == b"w" * 100_000
+    with open(folder / "weights-1", "rb") as file, mapped(folder / "weights-1") as mapping:
+        (folder / "weights-1").unlink()
+        os.pread(file.fileno(), 1, 99_999)
+        with cluster.processes[folder].stopped():
+            assert mapping[:] == b"w" * 100_000
+
+
+def test_a_file_is_no_longer_cached_under_another_name(folders):
+    (folders[0] / "a.arrow").write_bytes(b"a")
+    (folders[0] / "a.arrow").rename(folders[0] / "a.log")
+    with open(folders[0] / "a.log", "rb") as reader:
+        (folders[1] / "a.log").write_bytes(b"longer")
+        assert reader.read() == b"longer"
+
+
+def test_a_read_of_a_cached_file_outlasts_an_outage(cluster, monkeypatch):
+    cluster = cluster()
+    monkeypatch.setenv("LOCKSTEP_CALL_TIMEOUT", "1s")
+    folder = cluster.mount()
+    (folder / "a.gguf").write_bytes(b"w")
+    with mapped(folder / "a.gguf") as mapping, open(cluster.store.path("copy"), "wb") as copy, ThreadPoolExecutor() as pool:
+        cluster.store.kill(0, 1, 2)
+        # Inside a system call, a page that cannot be read gives EFAULT instead of SIGBUS.
+        copying = pool.submit(os.write, copy.fileno(), mapping)
+        time.sleep(6)
+        cluster.store.start_all()
+        assert copying.result() == 1
 
 
 def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_changed(cluster):

@@ -208,6 +208,73 @@ def test_keys_move_to_disk_one_node_after_the_other_and_then_between_shards():
         assert (call("DBSIZE"), call("LLEN", "long")) == (300 * EACH + 1, 5000)
 
 
+def test_short_commands_about_large_values_take_little_memory_and_info_reads_few_of_them():
+    with DiskStore() as store:
+        call = store.connect(0)
+        for key in range(250):
+            call("SET", key, noise(key, MB))
+        before = store.figure("io", "rchar", nodes=[0])
+        for _ in range(10):
+            call("INFO")
+        assert store.figure("io", "rchar", nodes=[0]) - before < 250 * MB
+        commands = [["MULTI"], *(["EXPIRE", key, 1000] for key in range(250)), ["EXEC"]]
+        call.send(*commands)
+        assert [call.read() for _ in commands][-1] == [1] * 250
+        assert store.peak() < CONTAINER
+
+
+def test_a_node_without_the_option_takes_the_keys_of_another_such_node():
+    store = DiskStore()
+    store.start(0)
+    store.options = []
+    with store:
+        store.write_keys(range(1))
+        for key in "abc":
+            assert store.connect(0)("SET", key, 1) == store.connect(0)("SAVE") == "OK"
+        # A node that returns has the last rank, so the node on disk is asked first.
+        store.kill(1)
+        store.start_all()
+        store.replace_disk(2)
+        store.start_all()
+        store.check_keys(1, node=2)
+
+
+def file_bytes(directory):
+    """Returns the size of the files of rows, each counted once."""
+    sizes = {}
+    for path in [*directory.glob("database-*"), *directory.glob("scratch-*/*")]:
+        with contextlib.suppress(FileNotFoundError):
+            sizes[path.stat().st_ino] = path.stat().st_size
+    return sum(sizes.values())
+
+
+def set_small_keys(call, megabyte):
+    return call("MSET", *(word for number in range(500) for word in (f"{megabyte}:{number}", os.urandom(2000))))
+
+
+def test_few_large_values_free_their_space_among_many_small_values():
+    with DiskStore() as store:
+        call = store.connect(0)
+        for megabyte in range(80):
+            assert set_small_keys(call, megabyte) == call("SET", megabyte, noise(0, 3 * MB)) == "OK"
+        call("SAVE")
+        call("DEL", *range(80))
+        until(lambda: file_bytes(store.path(0)) < 200 * MB, "the space is free", seconds=120, interval=1)
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_a_compaction_leaves_no_dead_copy_on_a_tight_disk(processes):
+    store = DiskStore()
+    for node in NODES:
+        run("mount --mkdir -t tmpfs -o size=700m tmpfs", store.path(node))
+    processes.callback(lambda: store.kill(*store.processes))
+    store.start_all()
+    call = store.connect(0)
+    for megabyte in range(240):
+        until(lambda: set_small_keys(call, megabyte) == "OK", "the write is accepted")
+
+
 def count_until_the_end(store, node):
     """Returns the last count with which a node has answered. Each count adds a key in the same update."""
     answered = 0

@@ -3,7 +3,7 @@
 /// The value must always be decodable, and its map cannot be migrated.
 @_documentation(visibility: internal)
 public protocol RowSized: Codable, Sendable {
-    /// The approximate size of the encoding; nil for a value that stays in memory. It must be nil for all equal values or for none.
+    /// The approximate memory of the value; nil for a value that stays in memory. It must be nil for all equal values or for none.
     var rowBytes: Int? { get }
 }
 
@@ -14,6 +14,8 @@ public enum RowLimits {
     public static let bytes = 64 << 10
     /// The most elements.
     public static let elements = 512
+    /// The memory that a decoded element takes beside its bytes, roughly.
+    public static let elementBytes = 96
 }
 
 extension StateCollection {
@@ -23,7 +25,7 @@ extension StateCollection {
     public func rowBytes(_ bytes: (Element) -> Int) -> Int? {
         guard count <= RowLimits.elements else { return nil }
         let sum = reduce(0) { $0 + bytes($1) }
-        return sum <= RowLimits.bytes ? sum + count * MemoryLayout<Element>.stride : nil
+        return sum <= RowLimits.bytes ? sum + count * RowLimits.elementBytes : nil
     }
 }
 

@@ -1,6 +1,9 @@
 import FoundationEssentials
 
 extension UUID: ShardKey {
+    /// True.
+    public static var hasOneEncoding: Bool { true }
+
     /// The text form in lowercase, such as `3f2504e0-4f89-41d3-9a0c-0305e82c3301`.
     public var keyBytes: [UInt8] { withText(isUppercase: false) { Array($0) } }
 

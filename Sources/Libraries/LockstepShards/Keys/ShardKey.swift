@@ -10,9 +10,15 @@ public protocol ShardKey: Hashable, Codable, Sendable {
 
     /// The position of ``keyBytes``. A type implements this only to compute the same position without an array.
     var keyPosition: KeyPosition { get throws }
+
+    /// True if equal keys with equal ``keyBytes`` have equal encodings. A shard on disk then finds a key with one lookup, and can cache its entry.
+    static var hasOneEncoding: Bool { get }
 }
 
 extension ShardKey {
+    /// False, because `==` may ignore a part of the key.
+    public static var hasOneEncoding: Bool { false }
+
     /// The encoding of the key.
     public var keyBytes: [UInt8] { get throws { try WireWriter.bytes(of: self) } }
 
@@ -36,11 +42,17 @@ extension ShardKey {
 }
 
 extension ShardKey where Self: BinaryInteger {
+    /// True.
+    public static var hasOneEncoding: Bool { true }
+
     /// The decimal digits.
     public var keyBytes: [UInt8] { Array(String(self).utf8) }
 }
 
 extension String: ShardKey {
+    /// True.
+    public static var hasOneEncoding: Bool { true }
+
     /// The UTF-8 of the string.
     public var keyBytes: [UInt8] { Array(utf8) }
 }

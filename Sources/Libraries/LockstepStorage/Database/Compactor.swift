@@ -83,7 +83,9 @@ final class Compactor: Sendable {
     private func isWorthCompaction(_ writes: Writes) -> Bool {
         if writes.hasDroppedTable || writes.hasSmallTables || writes.hasSmallBlobFiles { return true }
         let tableBytes = database[.tableBytes]
-        guard tableBytes <= Self.smallTableBytes else { return writes.removals > database[.keyCount] / 4 }
+        guard tableBytes <= Self.smallTableBytes else {
+            return writes.removals > (database[.blobBytes] > tableBytes ? 0 : database[.keyCount] / 4)
+        }
         // Only a compaction shows whether writes have replaced large values.
         return writes.removals > 0 || database[.blobBytes] > tableBytes
     }

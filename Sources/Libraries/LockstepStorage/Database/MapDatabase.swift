@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 import Lockstep
+import LockstepFabric
 import LockstepLog
 import Synchronization
 
@@ -13,6 +14,20 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     /// The reads and the written bytes that a replay should not exceed. Either takes about a second with a cold cache.
     private static let replayReadsMax = 10_000 * Table.seekCost
     private static let replayBytesMax = 128 << 20
+
+    private static let spilledBytesMin = 4 << 20
+
+    /// The databases whose actors are running updates, by their threads. A map is a value that knows no actor.
+    private static let updating = Mutex<[UInt: MapDatabase]>([:])
+
+    private enum Write {
+        /// All maps of the actor are written, so no other table is needed.
+        case all
+        /// One map that is being filled from a snapshot.
+        case part
+        /// One map, within an update that may still go back to an earlier copy of the map.
+        case spill
+    }
 
     private let site: DatabaseSite
     let cache = RowCache()
@@ -53,13 +68,31 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
     }
 
     /// Writes the changes of a map that is being filled, and leaves all other tables as they are.
-    func writePart(of box: RowsBox) throws { try reportingFailure { try write([box], dropsOthers: false) } }
+    func writePart(of box: RowsBox) throws { try reportingFailure { try write([box], as: .part) } }
 
-    // MARK: - Between updates
+    // MARK: - On the thread of the actor
 
     func noteRead(costing cost: Int) { recentReads.add(cost, ordering: .relaxed) }
 
-    func beginUpdates() { recentReads.store(0, ordering: .relaxed) }
+    func beginUpdates() {
+        recentReads.store(0, ordering: .relaxed)
+        Self.updating.withLock { $0[currentThread()] = self }
+    }
+
+    func endUpdates() { Self.updating.withLock { $0[currentThread()] = nil } }
+
+    /// Writes the changes of a map in the middle of an update, if they have outgrown their memory. A short call can change many large rows.
+    static func spill(_ box: RowsBox) {
+        guard case let bytes = box.rows.withLock({ $0.changedBytes }), bytes >= spilledBytesMin,
+            let database = updating.withLock({ $0[currentThread()] }), bytes >= database.changes.limit(using: bytes)
+        else { return }
+        do {
+            try database.write([box], as: .spill)
+        } catch {
+            database.abandon(because: error)
+        }
+        box.rows.withLock { $0.noteSpill() }
+    }
 
     func endEntry(of maps: [StoredProperty], viewIndex: UInt64?) {
         var bytes = 0
@@ -111,13 +144,13 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
         defer { writeTime.add(now() - start, ordering: .relaxed) }
         changes.note(using: 0)
         do {
-            return try write(maps.map(\.box), dropsOthers: true)
+            return try write(maps.map(\.box), as: .all)
         } catch { abandon(because: error) }
     }
 
     /// Gives each map a table of its own with all its rows, and returns the new rows of the maps.
     @discardableResult
-    private func write(_ boxes: [RowsBox], dropsOthers: Bool) throws -> [Rows] {
+    private func write(_ boxes: [RowsBox], as kind: Write) throws -> [Rows] {
         var all = boxes.map(\.value)
         guard writer != nil || all.contains(where: \.needsTable) else { return all }
         replay.bytes += all.reduce(0) { $0 + $1.changedBytes }
@@ -126,15 +159,15 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
         var tables: [ObjectIdentifier: Table.ID] = [:]
         for (box, rows) in zip(boxes, all) where rows.needsTable && tables[ObjectIdentifier(box)] == nil {
             // Of two copies of a map, the first keeps the table.
-            if let table = rows.table, table.database === self, writer.revisions[table.id.number] == table.id.revision,
+            if let table = rows.table, table.database === self, writer.canUpdate(table.id),
                 !tables.values.contains(where: { $0.number == table.id.number })
             {
-                tables[ObjectIdentifier(box)] = try writer.update(table.id, with: rows)
+                tables[ObjectIdentifier(box)] = try writer.update(table, with: rows, isUndoable: kind == .spill)
             } else {
                 tables[ObjectIdentifier(box)] = try writer.makeTable(of: rows)
             }
         }
-        if dropsOthers { try writer.keep(only: Set(tables.values.map(\.number))) }
+        if kind == .all { try writer.keep(only: Set(tables.values.map(\.number))) }
         // An unchanged map gets the new snapshot too, because its former snapshot keeps the removed rows of all tables.
         let snapshot = try writer.finish()
         for (place, box) in boxes.enumerated() {

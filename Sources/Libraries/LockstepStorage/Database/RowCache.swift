@@ -5,17 +5,19 @@ import Synchronization
 ///
 /// The cache has the latest revision of each table only. It drops the rows that were not used while it has taken in half of its size.
 final class RowCache: Sendable {
-    private static let valueBytesMax = 4096
+    /// The largest row that is worth caching as bytes, and the largest whose decoding is saved too.
+    private static let encodedBytesMax = 4 << 10
+    private static let unencodedBytesMax = 128 << 10
     /// The memory that a row takes beside its key and its value, roughly.
-    private static let rowBytes = 160
+    private static let rowBytes = 200
 
     private struct Row {
         let table: UInt64
         let key: RowKey
         /// Nil if the table lacks the key.
-        let value: [UInt8]?
+        let value: RowValue?
 
-        var byteCount: Int { rowBytes + key.bytes.count + (value?.count ?? 0) }
+        var byteCount: Int { rowBytes + key.bytes.count + (RowCache.bytes(of: value) ?? 0) }
     }
 
     private struct State {
@@ -57,7 +59,7 @@ final class RowCache: Sendable {
     }
 
     /// Returns nil after a miss.
-    func value(for key: RowKey, in table: Table.ID) -> [UInt8]?? {
+    func value(for key: RowKey, in table: Table.ID) -> RowValue?? {
         let hash = Self.hash(key, table)
         return state.withLock { state in
             guard state.has(table) else { return nil }
@@ -72,7 +74,7 @@ final class RowCache: Sendable {
         }
     }
 
-    func noteRead(_ value: [UInt8]?, for key: RowKey, in table: Table.ID) {
+    func noteRead(_ value: RowValue?, for key: RowKey, in table: Table.ID) {
         state.withLock { state in
             state.misses += 1
             guard state.has(table), Self.fits(value) else { return }
@@ -85,7 +87,7 @@ final class RowCache: Sendable {
 
     func forget(_ table: Table.ID) { state.withLock { $0.revisions[table.number] = nil } }
 
-    func noteWrite(_ value: [UInt8]?, for key: RowKey, in table: Table.ID) {
+    func noteWrite(_ value: RowValue?, for key: RowKey, in table: Table.ID) {
         let hash = Self.hash(key, table)
         state.withLock { state in
             guard state.removeOld(hash) != nil || state.young[hash] != nil else { return }
@@ -97,5 +99,15 @@ final class RowCache: Sendable {
         }
     }
 
-    private static func fits(_ value: [UInt8]?) -> Bool { value.map { $0.count <= valueBytesMax } ?? true }
+    private static func fits(_ value: RowValue?) -> Bool { bytes(of: value) != nil }
+
+    /// Returns nil for a value that is not cached.
+    private static func bytes(of value: RowValue?) -> Int? {
+        switch value {
+        case nil: 0
+        case .encoded(let bytes) where bytes.count <= encodedBytesMax: bytes.count
+        case .unencoded(let row) where row.byteCount <= unencodedBytesMax: row.byteCount
+        default: nil
+        }
+    }
 }

@@ -8,6 +8,8 @@ final class TableWriter {
     private static let batchBytes = 128 << 10
     /// A scan passes each tombstone, and only a compaction of files drops tombstones.
     private static let memtableRemovalsMax = 16_384
+    /// The most keys of a table whose spills can be undone. Beyond that, an earlier copy of the map is written to a new table.
+    private static let spilledKeysMax = 1 << 17
     /// The node's budget of disk space sees only files, so the memtables must stay within its margin.
     private static let freeBytesPerMemtableByte = 32
 
@@ -20,6 +22,8 @@ final class TableWriter {
     /// The present revision of each table, by its number.
     private(set) var revisions: [UInt64: Int] = [:]
     private var listed: Set<UInt64>
+    /// For each table that an update has spilled into, the revision before that, and the keys that have changed since.
+    private var spills: [UInt64: (revision: Int, keys: Set<RowKey>)] = [:]
 
     init(_ site: DatabaseSite, _ cache: RowCache) throws {
         database = try RocksDatabase(in: ScratchFolder(for: site), isNew: site.files.isEmpty)
@@ -35,25 +39,41 @@ final class TableWriter {
         cache.begin(table)
     }
 
-    /// Writes the changes of some rows into their own table, which must be at its present revision.
-    func update(_ table: Table.ID, with rows: Rows) throws -> Table.ID {
-        guard rows.changedBytes > 0 else { return table }
-        let next = Table.ID(number: table.number, revision: table.revision + 1)
+    /// Returns true if a table is at some revision, or can be brought back to that revision.
+    func canUpdate(_ table: Table.ID) -> Bool {
+        revisions[table.number] == table.revision || spills[table.number].map { $0.revision <= table.revision } == true
+    }
+
+    /// Writes the changes of some rows into their own table, for which ``canUpdate(_:)`` must be true.
+    func update(_ table: Table, with rows: Rows, isUndoable: Bool) throws -> Table.ID {
+        let number = table.id.number
+        let present = revisions[number, default: 0]
+        guard rows.changedBytes > 0 || table.id.revision < present else { return table.id }
+        let next = Table.ID(number: number, revision: present + 1)
         begin(next)
-        let prefix = table.prefix
+        let prefix = next.prefix
         var removals = 0
-        for (key, change) in rows.changes {
-            let value = try change.value?.bytes
-            cache.noteWrite(value, for: key, in: next)
-            if let value {
-                batch.put(value, for: prefix + key.bytes)
+        func write(_ value: RowValue?, for key: RowKey) throws {
+            if let bytes = try value?.bytes {
+                cache.noteWrite(value, for: key, in: next)
+                batch.put(bytes, for: prefix + key.bytes)
             } else {
+                cache.noteWrite(nil, for: key, in: next)
                 batch.remove(prefix + key.bytes)
                 removals += 1
             }
             if batch.byteCount >= Self.batchBytes { try flush() }
         }
+        if table.id.revision < present, let spill = spills[number] {
+            for key in spill.keys { try write(table.value(for: key), for: key) }
+        }
+        for (key, change) in rows.changes { try write(change.value, for: key) }
         compactor.noteWrite(removals: removals)
+        if isUndoable {
+            var spill = spills.removeValue(forKey: number) ?? (present, [])
+            spill.keys.formUnion(rows.changes.keys)
+            if spill.keys.count <= Self.spilledKeysMax { spills[number] = spill }
+        }
         return next
     }
 
@@ -69,8 +89,9 @@ final class TableWriter {
         return table
     }
 
-    /// Drops all other tables.
+    /// Drops all other tables, after all maps were written.
     func keep(only numbers: Set<UInt64>) throws {
+        spills = [:]
         for number in revisions.keys where !numbers.contains(number) {
             let table = Table.ID(number: number)
             batch.remove(from: table.prefix, before: table.end)

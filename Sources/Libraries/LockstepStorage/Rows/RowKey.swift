@@ -2,7 +2,7 @@ import Glibc
 import Lockstep
 
 /// An encoded key, ordered by its bytes.
-struct RowKey: Comparable, Codable, WireCodable, Sendable {
+struct RowKey: Comparable, Hashable, Codable, WireCodable, Sendable {
     let bytes: [UInt8]
 
     init(_ bytes: [UInt8]) { self.bytes = bytes }

@@ -1,12 +1,13 @@
-import LockstepShards
+import Lockstep
 
 /// The value of a row.
 enum RowValue: Sendable {
     case encoded([UInt8])
-    /// A value that is encoded only when it is written to its table, because it may change many times before that.
-    case unencoded(any RowSized, bytes: Int)
+    /// A value that is encoded only when it is written to its table, because it may change many times before that. The cache
+    /// keeps this form too.
+    case unencoded(any UnencodedRow)
     /// A value that cannot be encoded and decoded again. It stays in memory, and snapshots fail until it is replaced.
-    case unstorable(any Sendable, any Error)
+    indirect case unstorable(any Sendable, any Error)
 
     /// Keeps a cast from unwrapping a value that is an optional.
     private struct Unstorable<Value: Sendable> { let value: Value }
@@ -28,18 +29,18 @@ enum RowValue: Sendable {
         get throws {
             switch self {
             case .encoded(let bytes): bytes
-            case .unencoded(let value, _): try WireWriter.bytes(of: value)
+            case .unencoded(let row): try row.encoded()
             case .unstorable: nil
             }
         }
     }
 
-    func decoded<Value: Decodable & Sendable>(as type: Value.Type = Value.self) throws -> Value {
+    func decoded<Value: Codable & Sendable>(as type: Value.Type = Value.self) throws -> Value {
         do {
             switch self {
             case .encoded(let bytes): return try WireReader.value(in: bytes)
-            case .unencoded(let value, _):
-                return try value as? Value ?? WireReader.value(in: WireWriter.bytes(of: value))
+            case .unencoded(let row):
+                return try (row as? Unencoded<Value>)?.value ?? WireReader.value(in: row.encoded())
             case .unstorable(let kept as Unstorable<Value>, _): return kept.value
             case .unstorable(_, let error): throw error
             }
@@ -47,6 +48,26 @@ enum RowValue: Sendable {
             throw LockstepError.undecodable(type, because: "\(error)")
         }
     }
+}
+
+/// An ``Unencoded`` of any type.
+protocol UnencodedRow: AnyObject, Sendable {
+    /// The memory of the value, roughly.
+    var byteCount: Int { get }
+
+    func encoded() throws -> [UInt8]
+}
+
+final class Unencoded<Value: Codable & Sendable>: UnencodedRow {
+    let value: Value
+    let byteCount: Int
+
+    init(_ value: Value, byteCount: Int) {
+        self.value = value
+        self.byteCount = byteCount
+    }
+
+    func encoded() throws -> [UInt8] { try WireWriter.bytes(of: value) }
 }
 
 extension LockstepError {

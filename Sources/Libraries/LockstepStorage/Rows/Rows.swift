@@ -29,7 +29,7 @@ struct Rows: Sendable {
     var writeSums: WriteSums?
     /// The number of rows, which their map keeps up to date; nil if the map does not count. A map that is not keyed has only slot 0.
     var counts: SlotCounts?
-    /// The row that was last found by its rank. A walk by ranks goes on from there.
+    /// The key that was last found by its rank, with the number of rows below that key. A walk by ranks goes on from there.
     var bookmark: (rank: Int, key: RowKey)?
     /// A number that is new in each update.
     private var update: UInt64 = 0
@@ -57,21 +57,20 @@ struct Rows: Sendable {
         return nil
     }
 
-    func value(for key: RowKey) throws -> RowValue? {
+    func value(for key: RowKey, caching form: Table.CachedForm = { .encoded($0) }) throws -> RowValue? {
         if let change = changes[key] { return change.value }
-        return try table?.value(for: key).map(RowValue.encoded)
+        return try table?.value(for: key, caching: form)
     }
 
     /// Returns nil if the answer would need the disk.
     func cachedValue(for key: RowKey) -> RowValue?? {
         if let change = changes[key] { return .some(change.value) }
         guard let table else { return .some(nil) }
-        return table.cachedValue(for: key).map { $0.map(RowValue.encoded) }
+        return table.cachedValue(for: key)
     }
 
     /// Sets or removes the value of a key, and reads nothing from the disk.
     mutating func set(_ value: RowValue?, for key: RowKey, hash: UInt64) {
-        bookmark = nil
         let needsChange = value != nil || writeSums != nil || table != nil
         let change = needsChange ? Change(value: value, hash: hash, update: update) : nil
         let former = exchange(&changes[key], with: change)
@@ -85,7 +84,7 @@ struct Rows: Sendable {
         guard let change else { return 0 }
         return switch change.value {
         case .encoded(let value)?: changeBytes + key.bytes.count + value.count
-        case .unencoded(_, let bytes)?: changeBytes + key.bytes.count + bytes
+        case .unencoded(let value)?: changeBytes + key.bytes.count + value.byteCount
         case .unstorable?: 0
         case nil: changeBytes + key.bytes.count
         }
@@ -96,6 +95,12 @@ struct Rows: Sendable {
         update += 1
         if writeSums == nil { writeSums = WriteSums(present: changes.digest) }
         if let viewIndex { writeSums?.beginView(at: viewIndex) }
+    }
+
+    /// Leaves the present view out of the audit. A later write of the same update could not take back the hash of a spilled write.
+    mutating func noteSpill() {
+        writeSums = writeSums ?? WriteSums()
+        writeSums?.isWhole = false
     }
 
     /// Goes on from a table that has all storable changes.
@@ -123,6 +128,7 @@ final class RowsBox: Sendable {
     /// Changes the rows of one map.
     static func change(_ box: inout RowsBox, _ body: (inout Rows) -> Void) {
         if !isKnownUniquelyReferenced(&box) { box = RowsBox(box.value) }
+        MapDatabase.spill(box)
         box.rows.withLock { body(&$0) }
     }
 }

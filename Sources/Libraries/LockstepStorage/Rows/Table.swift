@@ -18,20 +18,23 @@ struct Table: Sendable {
     let database: MapDatabase
     let snapshot: RocksSnapshot
 
-    func value(for key: RowKey) throws -> [UInt8]? {
+    /// A function that brings the bytes of a row to the form in which the cache keeps them.
+    typealias CachedForm = ([UInt8]) throws -> RowValue
+
+    func value(for key: RowKey, caching form: CachedForm = { .encoded($0) }) throws -> RowValue? {
         if let cached = cachedValue(for: key) {
             // A replay has a cold cache, but reads many such rows only once.
             database.noteRead(costing: 1)
             return cached
         }
         database.noteRead(costing: Self.seekCost)
-        let value = try snapshot.value(for: id.prefix + key.bytes)
+        let value = try snapshot.value(for: id.prefix + key.bytes).map(form)
         database.cache.noteRead(value, for: key, in: id)
         return value
     }
 
     /// Returns nil if the answer would need RocksDB.
-    func cachedValue(for key: RowKey) -> [UInt8]?? { database.cache.value(for: key, in: id) }
+    func cachedValue(for key: RowKey) -> RowValue?? { database.cache.value(for: key, in: id) }
 
     /// Returns nil for an empty range.
     func cursor(in range: RowRange) -> RocksSnapshot.Cursor? {

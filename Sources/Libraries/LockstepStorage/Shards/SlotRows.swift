@@ -14,7 +14,7 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
         static var keyForm: String { "ShardKey" }
 
         func decode(_ row: RowKey, _ value: RowValue) throws -> (key: Key, value: Value) {
-            let key: Key = try RowValue.encoded(row.encodedKey).decoded()
+            let key: Key = try row.shardKey()
             return (key, try decode(value, of: key))
         }
 
@@ -37,10 +37,31 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     func value(for key: Key, digest: UInt64) -> Value? {
         guard map.box.rows.withLock({ $0.hasSlot(of: digest) }) else { return nil }
         let rows = map.box.value
-        return rows.orAbandon { try rows.value(for: RowKey(key, digest)).map { try map.decode($0, of: key) } }
+        return rows.orAbandon {
+            try rows.value(for: rowKey(of: key, digest), caching: cachedForm).map { try map.decode($0, of: key) }
+        }
+    }
+
+    /// Returns the key of the row that an equal key has, or else a new row's key.
+    private func rowKey(of key: Key, _ digest: UInt64) -> RowKey {
+        guard !Key.hasOneEncoding else { return RowKey(key, digest) }
+        let rows = map.box.value
+        let row = SlotScan(rows, in: digest...digest).first { row in rows.orAbandon { try row.key.shardKey() == key } }
+        return row?.key ?? RowKey(key, digest)
+    }
+
+    private func cachedForm(of bytes: [UInt8]) throws -> RowValue {
+        guard isSized, !bytes.isEmpty else { return .encoded(bytes) }
+        return Self.unencoded(try RowValue.encoded(bytes).decoded()) ?? .encoded(bytes)
+    }
+
+    /// Returns nil for a value that stays in memory.
+    private static func unencoded(_ value: Value) -> RowValue? {
+        (value as? any RowSized)?.rowBytes.map { .unencoded(Unencoded(value, byteCount: $0)) }
     }
 
     func cachedValue(for key: Key, digest: UInt64) -> Value?? {
+        guard Key.hasOneEncoding else { return nil }
         let rowKey = RowKey(key, digest)
         guard let row = map.box.rows.withLock({ $0.hasSlot(of: digest) ? $0.cachedValue(for: rowKey) : .some(nil) })
         else { return nil }
@@ -53,21 +74,29 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     }
 
     mutating func set(_ value: Value?, for key: Key, digest: UInt64, wasPresent: Bool) {
-        let rowKey = RowKey(key, digest)
-        if !map.residents.isEmpty { map.residents.removeValue(forKey: key) }
-        let stored = value.map { store($0, for: key) }
-        let hash = rowKey.hash(with: stored.map { $0.decoded })
+        let rowKey = wasPresent ? rowKey(of: key, digest) : RowKey(key, digest)
+        let growth = (value == nil ? 0 : 1) - (wasPresent ? 1 : 0)
+        var value = value
+        let row = store(&value, for: key)
+        let hash = rowKey.hash(with: value)
         RowsBox.change(&map.box) { rows in
-            rows.set(stored?.row, for: rowKey, hash: hash)
-            rows.counts?.add((stored == nil ? 0 : 1) - (wasPresent ? 1 : 0), toSlot: KeyPosition(rawValue: digest).slot)
+            rows.set(row, for: rowKey, hash: hash)
+            rows.counts?.add(growth, toSlot: KeyPosition(rawValue: digest).slot)
+            if let bookmark = rows.bookmark, rowKey < bookmark.key { rows.bookmark?.rank += growth }
         }
     }
 
-    private mutating func store(_ value: Value, for key: Key) -> (row: RowValue, decoded: Value) {
-        guard isSized, let sized = value as? any RowSized else { return RowValue.encode(value) }
-        if let bytes = sized.rowBytes { return (.unencoded(sized, bytes: bytes), value) }
-        map.residents[key] = .some(value)
-        return (.encoded([]), value)
+    /// Returns the row for a value, and leaves the value as another replica would decode it.
+    private mutating func store(_ value: inout Value?, for key: Key) -> RowValue? {
+        guard isSized else {
+            let stored = value.map(RowValue.encode)
+            value = stored.map { $0.decoded }
+            return stored?.row
+        }
+        let row = value.flatMap(Self.unencoded)
+        let resident = row == nil ? value : nil
+        if resident != nil || map.residents.endIndex.rank > 0 { map.residents[key] = resident }
+        return resident == nil ? row : .encoded([])
     }
 
     // MARK: - Many keys

@@ -76,5 +76,7 @@ extension RowKey {
 
     var digest: UInt64 { bytes.prefix(Self.digestBytes).reduce(0) { $0 << 8 | UInt64($1) } }
 
+    func shardKey<Key: ShardKey>() throws -> Key { try RowValue.encoded(encodedKey).decoded() }
+
     var encodedKey: [UInt8] { Array(bytes.dropFirst(Self.digestBytes)) }
 }

@@ -267,12 +267,12 @@ extension Interpreter {
         // With several shards the keys are removed one by one, so some thousand are enough for one update.
         let count = local.containsAll ? 0 : databases.reduce(0) { $0 + keys.state.databases[$1].count }
         let slots = try coveredSlots(atMost: max(1, KeyPosition.slotCount / (1 + count / 1000)))
-        for database in databases { try keys.inDatabase(database) { try keys.removeAll(in: slots) } }
+        try keys.removeAll(of: databases, in: slots)
         reply.ok()
     }
 
     /// Replies with three numbers for each database: its keys, its keys that expire, and the sum of their milliseconds to live. The
-    /// last two are estimated from 256 keys. The node makes a section of `INFO` from them.
+    /// last two are estimated from up to 256 keys. The node makes a section of `INFO` from them.
     fileprivate func describeDatabases() throws {
         let slots = try coveredSlots()
         let numbers = (0..<Key.databaseCount).flatMap { database in
@@ -281,7 +281,14 @@ extension Interpreter {
                 // The first keys stand for all keys. A time to live counts up to two years, so that the sums cannot overflow.
                 let sampled = 256
                 let lifeMax = 1 << 36
-                let sample = keys.entries(at: entries.prefix(sampled)).map(\.value.deadline)
+                var sample: [Int] = []
+                // On disk, each value has to be read.
+                var bytesLeft = 1 << 20
+                for (_, entry) in keys.entries(at: entries.prefix(sampled)) {
+                    sample.append(entry.deadline)
+                    bytesLeft -= entry.rowBytes ?? 0
+                    if bytesLeft <= 0 { break }
+                }
                 let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, lifeMax) }
                 let estimate = { (sum: Int) in
                     Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count)))

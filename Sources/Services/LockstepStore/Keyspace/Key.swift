@@ -14,6 +14,7 @@ package struct Key: ShardKey {
         self.database = database
     }
 
+    package static var hasOneEncoding: Bool { true }
     package var keyBytes: [UInt8] { name.bytes }
     package var keyPosition: KeyPosition { name.keyPosition }
 }

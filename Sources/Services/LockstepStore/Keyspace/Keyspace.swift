@@ -227,36 +227,44 @@ final class Keyspace {
         if mayExpire || hadDeadline || hasNewRevision { schedule(key) }
     }
 
-    /// Removes the keys of the database in some slots.
-    func removeAll(in slots: Range<Int>) throws {
-        guard !entries.isEmpty else { return }
+    /// Removes the keys of some databases in some slots.
+    func removeAll(of databases: [Int], in slots: Range<Int>) throws {
+        let filled = databases.filter { !state.databases[$0].isEmpty }
+        guard !filled.isEmpty else { return }
         guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
-            for key in entries(at: indices(in: slots)).map(\.key) { try remove(key) }
+            for database in filled {
+                try inDatabase(database) { for (key, _) in entries(at: indices(in: slots)) { try remove(key) } }
+            }
             return
         }
-        // Only the keys that a client watches, or that a subscription covers, are removed one by one.
-        let marked = state.marks.map(\.key).filter { $0.database == database }
+        for database in filled { try inDatabase(database, clear) }
+        clearAgenda(of: filled)
+    }
+
+    /// Empties the database. Only the keys that a client watches, or that a subscription covers, are removed one by one.
+    private func clear() throws {
+        for (key, _) in state.marks where key.database == database { try remove(key.name) }
         let prefixes = settings.subscriptions.filter { $0.prefix.database == database }.map(\.prefix.name)
-        let covered =
-            prefixes.isEmpty
-            ? [] : entries.compactMap { name, _ in prefixes.contains { name.starts(with: $0) } ? name : nil }
-        for name in marked.map(\.name) + covered { try remove(name) }
-        Self.clearInBackground(&state.databases[database])
-        work += state.agenda.count
-        // An agenda on disk may be too long to be read, and the keys of this database may not fit into memory.
-        if state.history.isEmpty, state.databases.allSatisfy(\.isEmpty) {
-            Self.clearInBackground(&state.agenda)
-            return state.marks.map(\.key).forEach(schedule)
+        if !prefixes.isEmpty {
+            for (name, _) in entries where prefixes.contains(where: { name.starts(with: $0) }) { try remove(name) }
         }
-        // If most of the agenda belongs to this database, building it anew is less work than removing those keys.
-        guard 2 * state.agenda.count(where: { $0.key.database == database }) > state.agenda.count else {
-            for (key, _) in state.agenda where key.database == database { schedule(key) }
+        Self.clearInBackground(&state.databases[database])
+    }
+
+    /// Takes the keys of some emptied databases off the agenda.
+    private func clearAgenda(of databases: [Int]) {
+        work += state.agenda.count
+        // An agenda on disk takes long to be read.
+        let others = state.databases.allSatisfy(\.isEmpty) ? KeyedMap() : state.agenda
+        // If most of the agenda belongs to these databases, building it anew is less work than removing those keys.
+        guard 2 * others.count(where: { !databases.contains($0.key.database) }) < state.agenda.count else {
+            for (key, _) in others where databases.contains(key.database) { schedule(key) }
             return
         }
-        let others = state.agenda.compactMap { $0.key.database == database ? nil : $0 }
         Self.clearInBackground(&state.agenda)
-        for (key, due) in others { state.agenda[key] = due }
-        for key in marked + state.history.map(\.key) { schedule(key) }
+        for (key, due) in others where !databases.contains(key.database) { state.agenda[key] = due }
+        for (key, _) in state.marks { schedule(key) }
+        for (key, _) in state.history { schedule(key) }
     }
 
     /// Empties a map, and frees the entries of a large map on another thread.

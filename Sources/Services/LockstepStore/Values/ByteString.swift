@@ -135,6 +135,7 @@ extension ByteString: ExpressibleByStringLiteral, CustomStringConvertible {
 }
 
 extension ByteString: ShardKey, WireCodable {
+    package static var hasOneEncoding: Bool { true }
     package var keyBytes: [UInt8] { bytes }
 
     package var keyPosition: KeyPosition { withBytes(KeyPosition.init(ofKeyBytes:)) }

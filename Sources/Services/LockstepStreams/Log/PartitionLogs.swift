@@ -8,6 +8,8 @@ struct PartitionLogs {
     fileprivate(set) var producers = ReplicatedMap<ProducerKey, Producer>()
     /// For some partitions, an offset up to which no batch ends. It only lets a scan skip tombstones, and is not replicated.
     private var trimmedEnds: [PartitionID: Int] = [:]
+    /// The last discarded batch of each stream that is being discarded, for the same purpose.
+    private var discardedEnds: [Int: BatchKey] = [:]
 
     mutating func add(_ id: PartitionID) { partitions[id] = Partition() }
 
@@ -48,11 +50,14 @@ struct PartitionLogs {
 
     mutating func setStart(of id: PartitionID, to offset: Int) { partitions[id]?.start = offset }
 
-    /// Removes some batches of removed partitions, and returns their number.
+    /// Removes some batches of the removed partitions of one stream, and returns their number.
     mutating func discardBatches(in ids: Range<PartitionID>) -> Int {
-        let range = BatchKey(ids.lowerBound, end: 0)..<BatchKey(ids.upperBound, end: 0)
+        let stream = ids.lowerBound.stream
+        let start = discardedEnds[stream] ?? BatchKey(ids.lowerBound, end: 0)
+        let range = start..<BatchKey(ids.upperBound, end: 0)
         let keys = Array(batches.summaries[range].keys.prefix(LogLimits.removalsMax))
         for key in keys { batches[key] = nil }
+        discardedEnds[stream] = keys.count < LogLimits.removalsMax ? nil : keys.last
         return keys.count
     }
 

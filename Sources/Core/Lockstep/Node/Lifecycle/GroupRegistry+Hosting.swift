@@ -160,7 +160,11 @@ extension GroupRegistry {
         try await checkPoison(in: log)
         node[group] = log
         log.startSigning()
-        if channel.options.hasDatabase(for: channel.schema) { log.startScrubbing() }
+        if channel.options.hasDatabase(for: channel.schema) {
+            log.startScrubbing()
+        } else {
+            log.keepsKeysInMemory.store(channel.schema.keyedMaps != nil, ordering: .relaxed)
+        }
         return log
     }
 

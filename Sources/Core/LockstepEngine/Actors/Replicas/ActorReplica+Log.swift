@@ -33,6 +33,7 @@ extension ActorReplica: RunnerHost {
         let note = crashNote
         let database = system.database
         database?.beginUpdates()
+        defer { database?.endUpdates() }
         let skipped = skippedEntries.filter { $0.term == term }.map(\.index)
         while let entry = LogEntry(in: entries, at: offset) {
             if index > start, slice?.ends(after: index) == true { break }

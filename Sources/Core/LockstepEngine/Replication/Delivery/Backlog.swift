@@ -89,6 +89,8 @@ package struct Backlog {
     mutating func noteState(at position: UInt64) {
         hasState = true
         hasGap = position < droppedEnd
+        // If this transfer breaks off, the next source may be further behind.
+        droppedEnd = max(droppedEnd, position)
         while case .message(let message)? = entries.first, message.position < position {
             bytes -= Self.size(of: message)
             entries.removeFirst()

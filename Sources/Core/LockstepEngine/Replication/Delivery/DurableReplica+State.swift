@@ -11,6 +11,7 @@ extension DurableReplica {
         let reader = log.sharingReader
         let loader = beginSession()
         open = LogRecord(after: reader.history.end)
+        log.dropReceivedFiles()
         if skipped != reader.history.stored.skipped {
             // Queued before the first entry of the term.
             log.node.apply((log.group.name, { [log] in log.adopt(&$0, skipping: skipped) }), in: loader.session)

@@ -73,6 +73,7 @@ extension ShardEngine {
         durable?.unload()
         replica.setRunsEffects(false)
         guard let replicas else { return }
+        durable?.log.dropReceivedFiles()
         if exchange(&hadReplica, with: false) {
             runner?.command { $0?.discardState() }
         }

@@ -18,6 +18,8 @@ package struct LogRequest: Codable, Sendable {
     var freeBytes: Int?
     /// True if the member has loaded its log, so that even many entries cost less than a snapshot.
     var isLoaded: Bool?
+    /// True for a shard that could not load a snapshot with rows on disk.
+    var keepsKeysInMemory: Bool?
     /// The fingerprints of the database files that an interrupted transfer has left with the member.
     var receivedFiles: Set<UInt64>?
 }

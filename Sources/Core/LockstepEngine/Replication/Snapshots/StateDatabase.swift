@@ -7,8 +7,10 @@ import LockstepLog
 package protocol StateDatabase: AnyObject, Sendable {
     init(_ site: DatabaseSite) throws
 
-    /// Notes that the next reads are those of updates, which a replay would repeat.
+    /// Notes that this thread runs updates until ``endUpdates()``. A replay would repeat their reads.
     func beginUpdates()
+
+    func endUpdates()
 
     /// Moves the changes of the maps into the database, if they have grown large.
     ///

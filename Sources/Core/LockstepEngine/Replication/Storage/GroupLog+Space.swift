@@ -13,6 +13,8 @@ extension GroupLog {
         var bytes = 0
         /// The part of ``bytes`` that a snapshot only links.
         var databaseBytes = 0
+        /// The size of the last snapshot's files that compactions have replaced.
+        var replacedBytes = 0
         var isCompacting = false
         /// True if a database was last compacted while the disk had room, and so only if that was cheap.
         var mayCompactFurther = false
@@ -88,10 +90,13 @@ extension GroupLog {
         // An update copies a large standard collection while the state is held.
         guard isTight || !state.hasLargeStandardCollections else { return }
         let databaseBytes = try state.checkpoint?.countBytes() ?? 0
+        let present = try Set(state.checkpoint?.waitForFolder()?.list() ?? [])
+        let replaced = history?.snapshots.last?.databaseFiles.filter { !present.contains($0.name) } ?? []
         let bytes = try state.countBytes() + databaseBytes
         let weight = weighing.withLock {
             $0.bytes = bytes
             $0.databaseBytes = databaseBytes
+            $0.replacedBytes = replaced.bytes
             return $0
         }
         defer {
@@ -109,7 +114,7 @@ extension GroupLog {
             return false
         }
         guard isTight else { return replaceableBytes - stateBytes >= max(stateBytes, Self.gainBytesMin) }
-        let gain = (history?.restartBytes ?? 0) - stateBytes
+        let gain = max((history?.restartBytes ?? 0) - stateBytes, weight.replacedBytes)
         return gain >= max(stateBytes / 16, Self.tightGainBytesMin)
     }
 

@@ -17,6 +17,8 @@ package final class GroupLog: Sendable {
     package let applied = Atomic<UInt64>(0)
     /// True if other hosts have recorded a vote, and wait for this one.
     let owesVote = Atomic<Bool>(false)
+    /// True for a shard without a database.
+    package let keepsKeysInMemory = Atomic(false)
     let build: UInt64
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool
@@ -181,7 +183,13 @@ package final class GroupLog: Sendable {
         history.stored = stored
     }
 
-    // MARK: - Entries for other members
+    // MARK: - State transfers
+
+    /// Removes the files of an interrupted transfer that will not resume.
+    func dropReceivedFiles() {
+        guard node.store.manifest.groups[group.name]?.receivedFiles != nil else { return }
+        node.apply((group.name, { @Sendable in $0.receivedFiles = nil }))
+    }
 
     /// Keeps the entries after an index for the next round of a state transfer, unless the disk is tight.
     func holdEntries(after index: UInt64, until deadline: Int64) {
@@ -322,6 +330,7 @@ package final class GroupLog: Sendable {
             weighing.withLock {
                 $0.bytes = file.snapshot.bytes
                 $0.databaseBytes = file.snapshot.databaseFiles.bytes
+                $0.replacedBytes = 0
             }
             withExtendedLifetime(space) { done(failure) }
         }

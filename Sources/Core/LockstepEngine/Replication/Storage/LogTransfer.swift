@@ -52,6 +52,7 @@ extension GroupLog {
             skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
+            keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
             receivedFiles: ReceivedFiles.fingerprints(in: history))
     }
 
@@ -109,6 +110,12 @@ extension GroupLog {
             && (takesAllEntries || history.logBytes(after: common) <= history.bytes(from: snapshots[0]))
         guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
             throw StateInterruption.isNotReady
+        }
+        guard isEnough || request.keepsKeysInMemory != true || last.databaseFiles.isEmpty else {
+            throw LockstepError(
+                .incompatible,
+                "The source has its keys on disk, and this node keeps them in memory. Set `keyedStorage` to `.disk`, or give `lockstep store` the option --on-disk."
+            )
         }
         let start = isEnough ? min(common, end.index) : last.position.index
         let reused = Set(snapshots.flatMap(\.databaseFiles)).filter {
