@@ -21,7 +21,9 @@ struct CompactMapTests {
             let decoded: SortedSet = try WireReader.value(in: WireWriter.bytes(of: tree))
             try #require(
                 set.scores.elementsEqual(tree, by: ==) && set.isOrderedByScores && decoded.elements == set.elements)
-            try #require(set.digest == tree.digest && WireWriter.bytes(of: set) == WireWriter.bytes(of: tree))
+            try #require(set.digest == tree.digest)
+            let encodings = try [WireWriter.bytes(of: set), WireWriter.bytes(of: tree)]
+            try #require(encodings[0] == encodings[1])
         }
         #expect((set.scores.packedBytes != nil) == (members == 20))
     }

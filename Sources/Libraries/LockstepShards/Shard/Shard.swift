@@ -110,7 +110,7 @@ public final class Shard {
 
     /// Makes an instance of an actor that is one shard of several.
     static func make<Actor: ReplicatedActor>(
-        _ index: Int, of family: GroupID, _ tuning: ShardTuning, storage: GroupOptions.KeyedStorage,
+        _ index: Int, of family: GroupID, _ tuning: ShardTuning, storage: GroupOptions.KeyedStorage = .memory,
         in system: LockstepSystem,
         memberMemory: MemberMemory? = nil,
         _ make: (LockstepSystem) throws -> Actor

@@ -11,9 +11,9 @@ import Synchronization
 final class MapDatabase: StateDatabase, @unchecked Sendable {
     /// The size of the changes that are written together. The actor runs nothing meanwhile, for a few milliseconds.
     static let changedBytesMax = 128 << 10
-    /// The reads and the written bytes that a replay should not exceed. Either takes about a second with a cold cache.
+    /// The reads and the written bytes that a replay should not exceed. Either takes up to a second with a cold cache.
     private static let replayReadsMax = 10_000 * Table.seekCost
-    private static let replayBytesMax = 128 << 20
+    private static let replayBytesMax = 16 << 20
 
     private static let spilledBytesMin = 4 << 20
 

@@ -438,6 +438,8 @@ package final class DurableReplica: Replica {
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
+        // Replicas catch up after a recovery without a new view.
+        if entry.stage == .established, places.count == replicas.count { log.releaseEntries() }
         hasVoted = [:]
         for place in places where entry.stage == .voting {
             hasVoted[place] = !entry.waits(for: replicas[place].incarnation)

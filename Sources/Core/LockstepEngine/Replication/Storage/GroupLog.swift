@@ -192,12 +192,14 @@ package final class GroupLog: Sendable {
     }
 
     /// Keeps the entries after an index for the next round of a state transfer, unless the disk is tight.
-    func holdEntries(after index: UInt64, until deadline: Int64) {
+    func holdEntries(after index: UInt64) {
         let first = min(index, heldIndex ?? .max)
-        state.withLock { $0.hold = (first, deadline) }
+        state.withLock { $0.hold = (first, .max) }
     }
 
-    func releaseEntries() { state.withLock { $0.hold = nil } }
+    func releaseEntries(after delay: Duration = .zero) {
+        state.withLock { state in state.hold = state.hold.map { ($0.index, min($0.deadline, delay.deadline)) } }
+    }
 
     private var heldIndex: UInt64? { state.withLock { $0.hold }.flatMap { now() < $0.deadline ? $0.index : nil } }
 
@@ -240,7 +242,19 @@ package final class GroupLog: Sendable {
     }
 
     /// Makes the next snapshot due soon, however short the log is.
-    func requestEarlySnapshot() { state.withLock { $0.snapshot.time = min($0.snapshot.time, $0.pauseEnd) } }
+    func requestEarlySnapshot() {
+        let due = state.withLock { state -> Int64? in
+            guard state.pauseEnd < state.snapshot.time else { return nil }
+            state.snapshot.time = state.pauseEnd
+            return state.pauseEnd
+        }
+        guard let due else { return }
+        // The group may be idle by then.
+        Task { [weak self] in
+            await sleepUnlessCancelled(for: .nanoseconds(max(0, due - now())))
+            self?.session?.wake()
+        }
+    }
 
     /// Plans the next snapshot of a history that was loaded, or that has just got one.
     ///

@@ -80,8 +80,8 @@ extension GroupLog {
         upTo end: LogPosition, for request: LogRequest, requiring verdict: VerdictID?,
         to open: (_ bytes: Int) throws -> OutgoingState
     ) throws {
-        holdEntries(after: end.index, until: .max)
-        defer { holdEntries(after: end.index, until: Self.loadTimeMax.deadline) }
+        holdEntries(after: end.index)
+        defer { releaseEntries(after: Self.loadTimeMax) }
         let reader = sharingReader
         let history = reader.history
         guard let last = history.snapshots.last(where: { $0.position.index <= end.index }) else {
