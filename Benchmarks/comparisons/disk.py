@@ -15,6 +15,7 @@ import confluent_kafka as kafka
 from harness.processes import end_together, run
 from harness.programs import LOCKSTEP
 from harness.store import KafkaStore, start_mount
+from support.programs import build_c, client_figures, workplace
 from support.report import Report, option_parser, positive
 
 MB = 10**6
@@ -92,6 +93,10 @@ def main():
     parser.add_argument("--pairs", type=positive(int), default=3, help="the number of measurements of each side (3)")
     options = parser.parse_args()
     report = Report()
+    with workplace() as (folder, _):
+        floor = client_figures(build_c("rocksdb_floor.c", libraries=["rocksdb"]), folder, seconds=10)
+    report.add("RocksDB alone, processor ns for a small write", floor["write"])
+    report.add("RocksDB alone, processor ns for reading a megabyte", floor["read"])
     for measure, reference, goal in [(measure_streams, options.earlier, 0.8), (measure_files, options.earlier, 0.8), (measure_keys, LOCKSTEP, 0.4)]:
         figures = collections.defaultdict(lambda: collections.defaultdict(list))
         for side, words in options.pairs * [("memory", [reference]), ("disk", [LOCKSTEP, "--on-disk"])]:

@@ -91,8 +91,14 @@ def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once
 
 def test_at_the_memory_limit_a_write_gives_enospc_and_files_can_be_deleted(cluster, monkeypatch):
     monkeypatch.setenv("LOCKSTEP_MEMORY_LIMIT_BYTES", "256MiB")
-    mount = cluster().mount()
-    assert error_of((mount / "a").write_bytes, bytes(400 << 20)) == errno.ENOSPC
+    cluster = cluster()
+    mount = cluster.mount()
+    (mount / "a").write_bytes(bytes(300 << 20))
+    # Files are on disk, so keys have to fill the memory.
+    for call in map(cluster.store.connect, range(3)):
+        while call("SET", os.urandom(8), bytes(4 << 20)) == "OK":
+            pass
+    assert error_of((mount / "b").write_bytes, bytes(400 << 20)) == errno.ENOSPC
     (mount / "a").unlink()
 
 

@@ -18,6 +18,7 @@ import pytest
 from harness.ports import LOOPBACK, free_ports, get_page
 from harness.power import POWER_CUT_AIMS, forget_unsynced
 from harness.processes import end_together, run, run_lockstep
+from harness.programs import ROOT
 from harness.store import NODES, KafkaStore, start_mount
 from harness.waiting import repeating, until
 
@@ -171,6 +172,16 @@ def test_a_transfer_resumes_after_a_restart_of_the_newcomer():
         store.start_all()
         assert store.figure("io", "wchar", nodes=[2]) < 700 * MB
         store.check_keys(1000, node=2)
+
+
+def test_the_sizing_page_has_the_metrics_of_rows_on_disk():
+    def names(text):
+        return set(re.findall(r"lockstep_storage_\w+", text))
+
+    with DiskStore() as store:
+        store.write_keys(range(1))
+        served = until(lambda: names(get_page(LOOPBACK, store.monitoring_ports[0], "/metrics")[1]), "the metrics are there")
+        assert served == names((ROOT / "docs/operating/sizing.md").read_text())
 
 
 def test_a_backup_links_the_intact_files_of_its_base():

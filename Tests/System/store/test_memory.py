@@ -12,8 +12,6 @@ from pathlib import Path
 import confluent_kafka as kafka
 import pytest
 
-from harness.processes import Process
-from harness.programs import LOCKSTEP
 from harness.store import NODES, KafkaStore, start_mount
 
 MB = 10**6
@@ -179,7 +177,7 @@ def test_many_readers_of_files(tmp_path):
 
 @pytest.mark.root
 @pytest.mark.isolated
-def test_the_past_is_refused_if_a_second_copy_of_the_files_does_not_fit(tmp_path):
+def test_the_past_of_the_files_needs_no_second_copy_in_memory(tmp_path):
     present, past = tmp_path / "present", tmp_path / "past"
     present.mkdir()
     past.mkdir()
@@ -187,8 +185,7 @@ def test_the_past_is_refused_if_a_second_copy_of_the_files_does_not_fit(tmp_path
         store.processes["present"] = start_mount(store, present)
         for name in range(17):
             (present / str(name)).write_bytes(VALUE * 1000)
-        mount = Process([LOCKSTEP, "mount", past, "--cluster", store.cluster, "--at", f"@{int(time.time()) + 1}"], {}, store.path("past.log"))
-        store.processes["past"] = mount
-        assert mount.wait(timeout=90) != 0 and "a second copy" in store.path("past.log").read_text()
+        store.processes["past"] = start_mount(store, past, "--at", f"@{int(time.time()) + 1}")
+        assert (past / "16").read_bytes() == VALUE * 1000
         assert store.connect(0)("SET", "a", 1) == "OK"
         assert store.peak() < CONTAINER

@@ -1,0 +1,59 @@
+// Measures RocksDB by itself, with the options of stored maps that matter here: the processor time for a small write, and for reading a
+// megabyte of large values from the kernel's cache. Its argument is a new folder.
+#include <rocksdb/c.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+enum { KEYS = 50000, BATCHES = 1000, BATCH_KEYS = 500, SMALL_BYTES = 130, LARGE_VALUES = 300, LARGE_BYTES = 1000000 };
+
+static char *error;
+static char value[LARGE_BYTES];
+
+static void check(void) {
+    if (!error) return;
+    fprintf(stderr, "%s\n", error);
+    exit(1);
+}
+
+static double nanoseconds(void) { return 1e9 * clock() / CLOCKS_PER_SEC; }
+
+int main(int count, char **arguments) {
+    if (count != 2) return 2;
+    rocksdb_options_t *options = rocksdb_options_create();
+    const char *text = "create_if_missing=true;compression=kLZ4Compression;enable_blob_files=true;min_blob_size=4096;"
+                       "blob_compression_type=kLZ4Compression;write_buffer_size=40M";
+    rocksdb_get_options_from_string(rocksdb_options_create(), text, options, &error);
+    check();
+    rocksdb_t *database = rocksdb_open(options, arguments[1], &error);
+    check();
+    rocksdb_writeoptions_t *writing = rocksdb_writeoptions_create();
+    rocksdb_writeoptions_disable_WAL(writing, 1);
+    for (int index = 0; index < LARGE_BYTES; index++) value[index] = rand();
+    char key[40];
+
+    double start = nanoseconds();
+    rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+    for (int round = 0; round < BATCHES; round++) {
+        // The keys of a batch are random and ascending.
+        for (int index = 0, step = KEYS / BATCH_KEYS; index < BATCH_KEYS; index++) {
+            rocksdb_writebatch_put(batch, key, sprintf(key, "%032d", index * step + rand() % step), value, SMALL_BYTES);
+        }
+        rocksdb_write(database, writing, batch, &error);
+        rocksdb_writebatch_clear(batch);
+    }
+    double write = (nanoseconds() - start) / (BATCHES * BATCH_KEYS);
+
+    for (int index = 0; index < LARGE_VALUES; index++) {
+        rocksdb_put(database, writing, key, sprintf(key, "large %04d", index), value, LARGE_BYTES, &error);
+    }
+    rocksdb_compact_range(database, NULL, 0, NULL, 0);
+    rocksdb_readoptions_t *reading = rocksdb_readoptions_create();
+    start = nanoseconds();
+    for (int index = 0; index < LARGE_VALUES; index++) {
+        rocksdb_pinnableslice_destroy(rocksdb_get_pinned(database, reading, key, sprintf(key, "large %04d", index), &error));
+    }
+    check();
+    printf("{\"write\": %.0f, \"read\": %.0f}\n", write, (nanoseconds() - start) / LARGE_VALUES);
+    rocksdb_close(database);
+}
