@@ -90,14 +90,16 @@ def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once
 
 
 def test_at_the_memory_limit_a_write_gives_enospc_and_files_can_be_deleted(cluster, monkeypatch):
-    monkeypatch.setenv("LOCKSTEP_MEMORY_LIMIT_BYTES", "256MiB")
     cluster = cluster()
     mount = cluster.mount()
-    (mount / "a").write_bytes(bytes(300 << 20))
+    (mount / "a").write_bytes(b"a")
     # Files are on disk, so keys have to fill the memory.
-    for call in map(cluster.store.connect, range(3)):
-        while call("SET", os.urandom(8), bytes(4 << 20)) == "OK":
-            pass
+    call = cluster.store.connect(0)
+    for key in range(130):
+        call("SET", key, bytes(1 << 20))
+    cluster.store.kill(0, 1, 2)
+    monkeypatch.setenv("LOCKSTEP_MEMORY_LIMIT_BYTES", "128MiB")
+    cluster.store.start_all()
     assert error_of((mount / "b").write_bytes, bytes(400 << 20)) == errno.ENOSPC
     (mount / "a").unlink()
 
