@@ -11,8 +11,14 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
     /// True for the large files, whose damage the database notices when it reads them. It may not notice damage in its other files.
     package var hasRows: Bool { name.hasSuffix(".sst") || name.hasSuffix(".blob") }
 
-    /// Returns true if two files of any directories have the same name in their databases, the same size and the same checksum.
-    func isCopy(of other: DatabaseFile) -> Bool { (name, bytes, checksum) == (other.name, other.bytes, other.checksum) }
+    /// A text that is the same for all copies of the file, in any directory.
+    package var contentID: String { "\(name) \(bytes) \(checksum)" }
+
+    /// Reads the whole file, and throws if it is damaged.
+    func verify(on disk: any Disk) throws(LogError) {
+        var reader = try Reader(self, on: disk)
+        while try reader.next() != nil {}
+    }
 
     /// The size of the pieces in which a file is read, and after four of which a copy is flushed.
     private static let pieceBytes = 1 << 18

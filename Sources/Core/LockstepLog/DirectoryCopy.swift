@@ -79,7 +79,7 @@ package struct DirectoryCopy {
         let segmentFiles = extents.map(\.segment).sorted { $0.number < $1.number }.map(\.file)
         let databaseFiles = Dictionary(grouping: histories.flatMap(\.snapshots).flatMap(\.databaseFiles), by: \.file)
         let baseFiles = Dictionary(
-            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.name)
+            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.contentID)
         let total = sizes.values.reduce(0, +)
         var done = 0
         for name in segmentFiles + snapshotFiles {
@@ -88,7 +88,7 @@ package struct DirectoryCopy {
             let open = opened.removeValue(forKey: name)
             noteProgress(.copying(done: done, of: total))
             done += size
-            if let file = databaseFiles[name]?.first, let same = baseFiles[file.name]?.first(where: file.isCopy),
+            if let file = databaseFiles[name]?.first, let same = baseFiles[file.contentID]?.first,
                 try link(same, as: name)
             {
                 continue
@@ -103,13 +103,8 @@ package struct DirectoryCopy {
 
     /// Makes a hard link to a file of the base. Returns false if that file is damaged, and must not spoil this copy too.
     private func link(_ file: DatabaseFile, as name: String) throws(LogError) -> Bool {
-        guard let base else { return false }
-        do {
-            var pieces = try DatabaseFile.Reader(file, on: base.disk)
-            while try pieces.next() != nil {}
-        } catch {
-            return false
-        }
+        // The file is copied from its original after any error.
+        guard let base, (try? file.verify(on: base.disk)) != nil else { return false }
         try LocalDisk(base.disk.path).link(file.file, to: "\(disk.path)/\(name)")
         return true
     }

@@ -63,6 +63,8 @@ package protocol DiskFile: Sendable {
     func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogError) -> Int
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(LogError)
+    /// Gives an empty file space that reads as zeros, without writing that space. Returns false if that has failed.
+    func allocate(bytes: Int) -> Bool
 
     /// Makes the contents durable. After a failure they are unknown, whatever a later call reports.
     func sync() throws(LogError)
@@ -73,6 +75,8 @@ package protocol DiskFile: Sendable {
 
 extension DiskFile {
     package var isInPlace: Bool { true }
+
+    package func allocate(bytes: Int) -> Bool { false }
 
     /// Reads a range of the file into a buffer, as far as the file goes. A sector that the disk cannot read is damage.
     func read(_ range: Range<Int>, into buffer: BlockBuffer) throws(LogError) {

@@ -124,10 +124,7 @@ package struct HistoryReader: Sendable {
     }
 
     /// Reads all of a database file.
-    package func verify(_ file: DatabaseFile) throws(LogError) {
-        var reader = try open(file)
-        while try reader.next() != nil {}
-    }
+    package func verify(_ file: DatabaseFile) throws(LogError) { try file.verify(on: disk) }
 
     /// Reads all frames of a layer.
     package func verify(_ layer: Snapshot.Layer) throws(LogError) {

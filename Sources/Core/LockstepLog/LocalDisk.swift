@@ -146,6 +146,8 @@ private final class LocalFile: DiskFile {
         }
     }
 
+    func allocate(bytes: Int) -> Bool { posix_fallocate(descriptor, 0, bytes) == 0 }
+
     func sync() throws(LogError) { try attempt("sync", path) { fdatasync(descriptor) } }
 }
 

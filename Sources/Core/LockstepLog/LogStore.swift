@@ -23,6 +23,8 @@ package final class LogStore: Sendable {
     private static let sparesMax = 16
     /// The size of one write of the zeros that fill a new segment. A commit on the same disk waits for one such write at most.
     private static let zeroFillBytes = 1 << 18
+    /// The mean size of batches from which a second flush for each batch costs less than writing their bytes twice.
+    private static let largeBatchBytes = 1 << 16
 
     private struct State {
         var manifest: Manifest
@@ -40,6 +42,15 @@ package final class LogStore: Sendable {
         var lastGroupNumber: UInt64
         /// The files that the manifest may not name. The directory is searched for garbage when one of them has no pin.
         var looseFiles: Set<String>
+        /// False until this process has written the manifest. Until then, the manifest's other copy may name the loose files.
+        var isManifestWritten = false
+        /// The number of batches that this process has written into the present segment.
+        var tailBatchCount = 0
+
+        var hasLargeBatches: Bool {
+            guard tailBatchCount > 0, let tail = manifest.tail else { return false }
+            return tail.offset / tailBatchCount >= largeBatchBytes
+        }
 
         /// Takes over an amendment that is durable.
         mutating func amend(with amendment: Manifest) {
@@ -224,17 +235,24 @@ package final class LogStore: Sendable {
     /// False if a further segment would fill the disk. The node goes on with its present segment then.
     package var hasRoomForSpare: Bool { disk.space.map { $0.freeBytes > segmentBytes + segmentBytes / 8 } ?? true }
 
-    /// Fills a file for a later segment with zeros. Reserving its space would leave a second flush to each commit.
+    /// Makes a file of zeros for a later segment. The zeros are written unless the batches are large, because a commit into space that is
+    /// only allocated needs a second flush.
     package func makeSpare() throws(LogError) {
         let pin = pinNewFile(Self.segmentPrefix)
-        let zeros = BlockBuffer()
         let file = try disk.open(pin.files[0], forWriting: true, isDirect: true)
-        zeros.append(zeros: min(segmentBytes, Self.zeroFillBytes))
-        for offset in stride(from: 0, to: segmentBytes, by: zeros.count) { try file.write(zeros.bytes, at: offset) }
+        let isAllocated = state.withLock { $0.hasLargeBatches } && file.allocate(bytes: segmentBytes)
+        if !isAllocated { try writeZeros(to: file) }
         try file.sync()
         try disk.sync()
         state.withLock { $0.spares += pin.files }
-        withExtendedLifetime((pin, zeros)) {}
+        withExtendedLifetime(pin) {}
+    }
+
+    private func writeZeros(to file: any DiskFile) throws(LogError) {
+        let zeros = BlockBuffer()
+        zeros.append(zeros: min(segmentBytes, Self.zeroFillBytes))
+        for offset in stride(from: 0, to: segmentBytes, by: zeros.count) { try file.write(zeros.bytes, at: offset) }
+        withExtendedLifetime(zeros) {}
     }
 
     /// Returns a pin on a file name that has never been used. The file is garbage unless a manifest names it in time.
@@ -299,6 +317,7 @@ package final class LogStore: Sendable {
                 state.manifest.groups[group]?.append(record, in: tail.segment, at: written, share: share)
             }
             state.manifest.tail?.offset = written.upperBound
+            state.tailBatchCount = tail.offset == 0 ? 1 : state.tailBatchCount + 1
         }
     }
 
@@ -426,13 +445,16 @@ package final class LogStore: Sendable {
             state.liveBytes = liveBytes
             state.lastGroupNumber = manifest.lastGroupNumber
             state.looseFiles.formUnion(released)
+            state.isManifestWritten = true
         }
     }
 
     /// Returns true if ``removeGarbage(andSpares:)`` may free space. Any thread may call it.
     package func hasGarbage(countingSpares: Bool) -> Bool {
         state.withLock { state in
-            state.looseFiles.contains { state.pins[$0] == nil } || countingSpares && state.spares.count > 1
+            // Only a lack of space is worth the first write of the manifest.
+            guard state.isManifestWritten || countingSpares else { return false }
+            return state.looseFiles.contains { state.pins[$0] == nil } || countingSpares && state.spares.count > 1
         }
     }
 
@@ -449,8 +471,7 @@ package final class LogStore: Sendable {
 
     /// Deletes the files whose last reader has ended, and if asked to, all spare segments but one.
     package func removeGarbage(andSpares removesSpares: Bool) throws(LogError) {
-        // Until this process has written the manifest, its other copy may name those files. Only a lack of space is worth that write.
-        if removesSpares || openWriter.manifests.isWritten { try apply([]) }
+        try apply([])
         while removesSpares, let name = state.withLock({ $0.spares.count > 1 ? $0.spares.removeLast() : nil }) {
             try disk.remove(name)
         }

@@ -102,7 +102,8 @@ extension HistoryReader {
     /// - Throws: ``SignatureError``, or ``LogError``.
     @discardableResult
     package func verifySignatures(
-        of group: String, with keys: [VerifierKey], from index: UInt64 = 0, using algorithms: SigningAlgorithms
+        of group: String, with keys: [VerifierKey], from index: UInt64 = 0, using algorithms: SigningAlgorithms,
+        _ files: FileHashes = FileHashes()
     ) throws
         -> Checkpoint
     {
@@ -125,7 +126,6 @@ extension HistoryReader {
             }
             return signed
         }
-        let files = FileHashes()
         for snapshot in history.snapshots where snapshot.position.index >= index {
             last = try check(
                 snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot, using: algorithms, files))

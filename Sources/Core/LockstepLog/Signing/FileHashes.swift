@@ -1,8 +1,10 @@
 import Synchronization
 
 /// The hashes of the database files of one snapshot. The next snapshot shares most of those files.
-final class FileHashes: Sendable {
+package final class FileHashes: Sendable {
     private let known = Mutex<[DatabaseFile: [UInt8]]>([:])
+
+    package init() {}
 
     /// Returns the SHA-256 chain over the pieces of a file.
     func hash(of file: DatabaseFile, in reader: HistoryReader, using algorithms: SigningAlgorithms) throws(LogError)

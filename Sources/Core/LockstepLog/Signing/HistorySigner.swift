@@ -37,7 +37,8 @@ package struct HistorySigner: Sendable {
         } else if adoptsUnsigned, reader.history.signedHead == nil || last.note == nil {
             return try adopt(&reader)
         }
-        let head = try reader.verifySignatures(of: group, with: trusted, from: last.position.index, using: algorithms)
+        let head = try reader.verifySignatures(
+            of: group, with: trusted, from: last.position.index, using: algorithms, fileHashes)
         var end = head
         try end.advance(to: .max, in: reader, using: algorithms)
         if end.position.version > head.position.version { disclaim(head.position.version + 1...end.position.version) }
@@ -95,7 +96,8 @@ package struct HistorySigner: Sendable {
             checkpoint = try open(head.note, at: head.position)
         } else {
             guard let base = reader.history.snapshots.last(where: { $0.position.index <= index }) else { return nil }
-            try reader.verifySignatures(of: group, with: trusted, from: base.position.index, using: algorithms)
+            try reader.verifySignatures(
+                of: group, with: trusted, from: base.position.index, using: algorithms, fileHashes)
             checkpoint = try open(base.note, at: base.position)
         }
         try checkpoint.advance(to: index, in: reader, using: algorithms)

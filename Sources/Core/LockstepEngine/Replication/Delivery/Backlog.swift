@@ -8,7 +8,7 @@ import LockstepProtocol
 /// The state is another replica's at one position of one view. This replica still has to execute the messages kept from
 /// there on, through as many views as the transfer takes.
 package struct Backlog {
-    /// The limit of kept bytes. At the limit no more are taken, and the senders wait.
+    /// The limit of kept bytes. At the limit the senders wait, unless the group is durable.
     package static let bytesMax = 1 << 28
     /// The memory that a message takes besides its bytes.
     private static let messageOverhead = 64
@@ -37,7 +37,7 @@ package struct Backlog {
     init(_ rounds: CatchUpRounds?) { self.rounds = rounds }
 
     private var dropsMessages: Bool { rounds?.drops(keptBytes: bytes) == true }
-    private var hasRoom: Bool { rounds?.takesMessage != false && (bytes < Self.bytesMax || dropsMessages) }
+    private var hasRoom: Bool { rounds?.takesMessage ?? (bytes < Self.bytesMax) }
 
     /// True if the transfer may still give the replica its state.
     var isPromising: Bool { hasState && !isDiscarding }

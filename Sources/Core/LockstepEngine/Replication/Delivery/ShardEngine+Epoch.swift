@@ -2,6 +2,7 @@ import DequeModule
 import LockstepFabric
 import LockstepLog
 import LockstepProtocol
+import Logging
 import Synchronization
 
 // A shard from one view to the next.
@@ -21,7 +22,7 @@ extension ShardEngine {
             member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
         if !isWhole, backlog == nil {
-            backlog = Backlog(durable.map { CatchUpRounds(keptBytesMax: $0.log.node.store.segmentBytes) })
+            backlog = Backlog(durable.map { CatchUpRounds(on: $0.log.node) })
         }
         active = ThreadBound(
             Active(
@@ -196,6 +197,11 @@ extension ShardEngine {
     /// Notes that another state transfer is needed, because the last transfer broke off, or has left a gap before the kept messages.
     mutating func loseState(wasInterrupted: Bool) {
         backlog?.rounds?.end(wasInterrupted: wasInterrupted)
+        if !wasInterrupted, backlog?.rounds?.isOutrun == true {
+            durable?.log.node.logger.warning(
+                "a replica cannot catch up, because the other members drop their logs too soon",
+                metadata: ["group": "\(group)", "fix": "Make room on their disks, or write less for a while."])
+        }
         durable?.session?.awaitsEntries.store(!wasInterrupted, ordering: .relaxed)
         if durable != nil { queue.mark() }
         guard let (view, part) = backlog?.loseState() else { return }

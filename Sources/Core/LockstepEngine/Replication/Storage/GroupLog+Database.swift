@@ -92,11 +92,13 @@ extension GroupLog {
 }
 
 extension DatabaseCheckpoint {
-    /// Returns the size of all files. It blocks.
-    func countBytes() throws -> Int {
-        guard let folder = try waitForFolder() else { return 0 }
+    /// Returns the sizes of the files by their names. It blocks.
+    func fileSizes() throws -> [String: Int] {
+        guard let folder = try waitForFolder() else { return [:] }
         // A file that is opened for reading loses its cached pages.
-        return try folder.list().reduce(0) { try $0 + folder.open($1, forWriting: true, isDirect: false).size() }
+        return try folder.list().reduce(into: [:]) {
+            $0[$1] = try folder.open($1, forWriting: true, isDirect: false).size()
+        }
     }
 }
 

@@ -89,9 +89,9 @@ extension GroupLog {
         let isTight = node.diskWatch.pressure > .normal
         // An update copies a large standard collection while the state is held.
         guard isTight || !state.hasLargeStandardCollections else { return }
-        let databaseBytes = try state.checkpoint?.countBytes() ?? 0
-        let present = try Set(state.checkpoint?.waitForFolder()?.list() ?? [])
-        let replaced = history?.snapshots.last?.databaseFiles.filter { !present.contains($0.name) } ?? []
+        let present = try state.checkpoint?.fileSizes() ?? [:]
+        let databaseBytes = present.values.reduce(0, +)
+        let replaced = history?.snapshots.last?.databaseFiles.filter { present[$0.name] == nil } ?? []
         let bytes = try state.countBytes() + databaseBytes
         let weight = weighing.withLock {
             $0.bytes = bytes

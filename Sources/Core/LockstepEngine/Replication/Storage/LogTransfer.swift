@@ -12,7 +12,7 @@ private enum LogTransfer: Codable {
     case databaseFile(name: String)
     /// A database file that the snapshot before has too.
     case sharedDatabaseFile(name: String)
-    /// A database file that the receiver has from an interrupted transfer.
+    /// A database file that the receiver has from an earlier transfer.
     case receivedDatabaseFile(fingerprint: UInt64)
     /// A layer, whose frames follow.
     case layer

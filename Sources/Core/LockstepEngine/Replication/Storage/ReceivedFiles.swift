@@ -11,9 +11,16 @@ struct ReceivedFiles {
     private let reused: [UInt64: DatabaseFile]
     private var unrecorded: [DatabaseFile] = []
 
-    /// Returns the fingerprints of the largest files that earlier transfers have left.
-    static func fingerprints(in history: GroupHistory) -> Set<UInt64>? {
-        history.receivedFiles.map { Set($0.sorted { $0.bytes > $1.bytes }.prefix(namedMax).map(\.fingerprint)) }
+    /// Returns the fingerprints of the largest files that earlier transfers may have left, whether they have ended or not.
+    static func fingerprints(in history: GroupHistory) -> Set<UInt64> {
+        let files = rowFiles(of: history) + (history.receivedFiles ?? [])
+        return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).map(\.fingerprint))
+    }
+
+    /// Returns the files that a replica would load. They need no further check: the database and the scrub notice their damage, and
+    /// the next start then drops their snapshot.
+    private static func rowFiles(of history: GroupHistory) -> [DatabaseFile] {
+        history.snapshots.last?.databaseFiles.filter(\.hasRows) ?? []
     }
 
     /// Keeps the files of earlier transfers that the sender leaves out, and removes the other files. It blocks.
@@ -26,7 +33,8 @@ struct ReceivedFiles {
         let intact = (reader.history.receivedFiles ?? []).filter {
             wanted.contains($0.fingerprint) && (try? reader.verify($0)) != nil
         }
-        reused = Dictionary(intact.map { ($0.fingerprint, $0) }) { first, _ in first }
+        let own = Self.rowFiles(of: reader.history).filter { wanted.contains($0.fingerprint) }
+        reused = Dictionary((intact + own).map { ($0.fingerprint, $0) }) { first, _ in first }
         if reader.history.receivedFiles != nil { try session.wait { $0.receivedFiles = intact } }
         guard reused.count == wanted.count else { throw StateInterruption.isNotReady }
     }
@@ -45,6 +53,6 @@ struct ReceivedFiles {
 }
 
 extension DatabaseFile {
-    /// A number that is the same for all copies of the file.
-    var fingerprint: UInt64 { StableHash.of("\(name) \(bytes) \(checksum)") }
+    /// The short form of ``contentID`` in a request.
+    var fingerprint: UInt64 { StableHash.of(contentID) }
 }

@@ -93,6 +93,16 @@ struct ManyGroupsCostTests {
         }
     }
 
+    @Test("A directory that was just opened has no garbage for which the waiting votes would be written early")
+    func noEarlyGarbage() throws {
+        let disk = SimulatedDisk(SimulatedDirectory("/log", random: SharedRandom(SeededRandom(seed: 1))))
+        let former = try LogStore.open(
+            disk, .create(Manifest(owner: LogOwner(cluster: "test", node: "a"), identity: 1)))
+        try former.apply([])
+        former.close()
+        #expect(try !LogStore.open(disk, .write).hasGarbage(countingSpares: false))
+    }
+
     @Test("An excluded node returns in three views", arguments: [3, 36])
     func exclusion(count: Int) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
