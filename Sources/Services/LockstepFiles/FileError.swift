@@ -34,6 +34,8 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case tooManyLocks
         /// The file was deleted, or the session in which it was opened has ended (`ESTALE`).
         case stale
+        /// A mount has the file open as a model file, so its bytes cannot be overwritten or cut off (`ETXTBSY`).
+        case busy
     }
 
     /// The cause.
@@ -68,6 +70,8 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .tooManyOpenFiles: "\(file) cannot be opened, because the mounts have 250,000 open files. Close some."
         case .tooManyLocks: "\(file) has 1,000 locks already. Release some."
         case .stale: "\(file) was deleted, or its session has ended. Open it again."
+        case .busy:
+            "\(file) is open as a model file, so it cannot be changed in place. Write a new file, and rename that file."
         }
     }
 }

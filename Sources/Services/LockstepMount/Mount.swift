@@ -28,7 +28,7 @@ package final class Mount: Sendable {
     /// The formats of models and arrays that programs map into memory.
     package static let usualCachedNames = ["*.safetensors", "*.gguf", "*.onnx", "*.pt", "*.pth", "*.npy", "*.arrow"]
 
-    /// The time between two checks of the cached files that are open. A mapping shows a change after this time.
+    /// The time between two checks of the cached files that are open.
     private static let mappingCheckInterval = Duration.seconds(1)
     /// The time between two searches for killed processes, which is the longest that such a process waits for its end.
     private static let killCheckInterval = Duration.milliseconds(250)
@@ -42,6 +42,8 @@ package final class Mount: Sendable {
     private static let retryPause = Duration.milliseconds(250)
     /// The pauses between two queries for a busy lock. They double, and the longest pause is the most that a free lock stays unused.
     private static let lockPauses = Duration.milliseconds(1) ... .milliseconds(32)
+    /// The pauses before a change of a protected file is repeated. The kernel reports that a reader has closed a file only afterwards.
+    private static let busyPauses: [Duration] = [.milliseconds(5), .milliseconds(50), .milliseconds(500), .seconds(1)]
     /// The size of the shortest `fuse_dirent`: 24 bytes, and a name that is padded to eight.
     private static let direntBytesMin = 32
 
@@ -152,7 +154,7 @@ package final class Mount: Sendable {
     {
         let answer: FuseAnswer
         do {
-            answer = try await self.answer(operation, request, in: session)
+            answer = try await outlastingReaders { try await self.answer(operation, request, in: session) }
         } catch let error as FileError {
             answer = .status(error.code.errorNumber)
         } catch {
@@ -167,6 +169,19 @@ package final class Mount: Sendable {
         case .opened(let handle, _), .created(_, let handle): await close(handle)
         default: break
         }
+    }
+
+    private nonisolated(nonsending) func outlastingReaders(
+        _ body: nonisolated(nonsending) () async throws -> FuseAnswer
+    ) async throws -> FuseAnswer {
+        for pause in Self.busyPauses {
+            do {
+                return try await body()
+            } catch let error as FileError where error.code == .busy {
+                try await Task.sleep(for: pause)
+            }
+        }
+        return try await body()
     }
 
     private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64, in session: FuseSession)
@@ -218,14 +233,13 @@ package final class Mount: Sendable {
             let (attributes, handle) = try await open { tree, handle in
                 try await tree.open(Location(file), as: handle, for: user, truncates: truncates)
             }
-            let isCached = isReadOnly && pages.contains(file)
-            if isReadOnly {
-                readers.withLock {
-                    $0[handle] = Reader(file: attributes, user: user, isCached: isCached, generation: generation)
-                }
-            }
-            if isCached { await pages.validate(attributes, asked: asked, in: session) }
-            return .opened(handle: handle, isCached: isCached)
+            guard isReadOnly else { return .opened(handle: handle, isCached: false) }
+            // A file without protection is not cached. The nodes of an earlier release cannot protect files.
+            let cached = pages.contains(file) ? try? await tree.call { try await $0.protect(handle) } : nil
+            let reader = Reader(file: cached ?? attributes, user: user, isCached: cached != nil, generation: generation)
+            readers.withLock { $0[handle] = reader }
+            if let cached { await pages.validate(cached, asked: asked, in: session) }
+            return .opened(handle: handle, isCached: reader.isCached)
         case .createAndOpen(let location, let new, let isExclusive, let truncates):
             let (attributes, handle) = try await open { tree, handle in
                 try await tree.createAndOpen(location, new, as: handle, isExclusive: isExclusive, truncates: truncates)
@@ -296,7 +310,7 @@ package final class Mount: Sendable {
                 return try await tree.call(body)
             } catch let error as LockstepError {
                 report(error)
-                try await Task.sleep(for: Self.retryPause)
+                if isWanted() { try await Task.sleep(for: Self.retryPause) }
                 guard isWanted() else { throw error }
             }
         }
@@ -335,14 +349,17 @@ package final class Mount: Sendable {
         } catch let error as FileError where error.code == .invalid {
             // Another request has opened the handle.
         }
+        // After an error, the next check of the mappings tries again.
+        let isRestored = reader.isCached ? (try? await tree.call { try await $0.protect(handle) }) != nil : true
         let isReleased = readers.withLock { readers in
-            readers[handle]?.generation = generation
+            if isRestored { readers[handle]?.generation = generation }
             return readers[handle] == nil
         }
         if isReleased { await close(handle) }
     }
 
-    /// Keeps the cached files open and up to date until the task is cancelled. A program that reads a mapping causes no request.
+    /// Protects the cached files again after a lost session, and drops the pages of those that have changed meanwhile. A program that reads
+    /// a mapping causes no request. Runs until the task is cancelled.
     private func checkMappings(in session: FuseSession) async throws {
         while true {
             try await Task.sleep(for: Self.mappingCheckInterval)

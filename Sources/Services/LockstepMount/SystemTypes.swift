@@ -145,6 +145,7 @@ extension FileError.Code {
         case .tooManyOpenFiles: ENFILE
         case .tooManyLocks: ENOLCK
         case .stale: ESTALE
+        case .busy: ETXTBSY
         }
     }
 }

@@ -9,25 +9,39 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness.waiting import until
-
 
 def mapped(path):
     with open(path, "rb") as file:
         return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
 
 
-def test_a_read_sees_each_change_even_with_the_same_size_and_time_and_a_mapping_follows(folders):
+def test_a_new_mapping_sees_each_change_even_with_the_same_size_and_time(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
-    theirs.write_bytes(b"0000")
-    with open(ours, "rb") as reader, open(theirs, "r+b") as writer, mapped(ours) as mapping:
-        for number in range(1000, 1100):
-            os.pwrite(writer.fileno(), b"%d" % number, 0)
-            os.utime(theirs, (1, 1))
-            assert os.pread(reader.fileno(), 4, 0) == b"%d" % number
-        os.pwrite(writer.fileno(), b"last", 0)
-        until(lambda: mapping[:] == b"last", "the mapping shows the change")
-        os.pwrite(writer.fileno(), b"longer", 0)
+    for number in range(1000, 1100):
+        theirs.write_bytes(b"%d" % number)
+        os.utime(theirs, (1, 1))
+        with mapped(ours) as mapping:
+            assert mapping[:] == b"%d" % number
+
+
+def test_a_mapped_file_can_be_replaced_but_not_changed_in_place(folders):
+    ours, theirs = (folder / "a.npy" for folder in folders)
+    theirs.write_bytes(b"old")
+    with open(theirs, "r+b", buffering=0) as writer, mapped(ours) as mapping:
+        for change in [lambda: writer.write(b"new"), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
+            with pytest.raises(OSError) as refusal:
+                change()
+            assert refusal.value.errno == errno.ETXTBSY
+        (folders[1] / "draft").write_bytes(b"new")
+        (folders[1] / "draft").rename(theirs)
+        assert (mapping[:], ours.read_bytes()) == (b"old", b"new")
+
+
+def test_a_reader_does_not_keep_a_download_from_growing(folders):
+    ours, theirs = (folder / "a.npy" for folder in folders)
+    theirs.write_bytes(b"long")
+    with open(ours, "rb") as reader, open(theirs, "ab", buffering=0) as writer:
+        writer.write(b"er")
         with pytest.raises(OSError) as refusal:
             os.pread(reader.fileno(), 6, 0)
         assert refusal.value.errno == errno.ESTALE
@@ -88,6 +102,8 @@ def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_c
             fcntl.flock(waiter, fcntl.LOCK_EX)
         (other / "changed").write_bytes(b"new")
         assert mapping[:] == b"old"
+        with pytest.raises(OSError, match="Text file busy"):
+            (other / "a.safetensors").write_bytes(b"new")
         for file in [locked, changed]:
             with pytest.raises(OSError) as refusal:
                 file.read()
