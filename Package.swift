@@ -240,7 +240,8 @@ let package = Package(
             isSimulated: true),
         .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
         .swift(
-            "Libraries/LockstepStorage", ["CRocksDB", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepShards"]),
+            "Libraries/LockstepStorage",
+            ["CLockstep", "CRocksDB", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepShards"]),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
         .swift(

@@ -1,5 +1,6 @@
 // Measures RocksDB by itself, with the options of stored maps that matter here: the processor time for a small write, and for reading a
 // megabyte of large values from the kernel's cache. Its argument is a new folder.
+#include <malloc.h>
 #include <rocksdb/c.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,9 @@ static double nanoseconds(void) { return 1e9 * clock() / CLOCKS_PER_SEC; }
 
 int main(int count, char **arguments) {
     if (count != 2) return 2;
+    // Otherwise most of a read goes to page faults, because each large buffer returns to the kernel.
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    mallopt(M_TRIM_THRESHOLD, 64 << 20);
     rocksdb_options_t *options = rocksdb_options_create();
     const char *text = "create_if_missing=true;compression=kLZ4Compression;enable_blob_files=true;min_blob_size=4096;"
                        "blob_compression_type=kLZ4Compression;write_buffer_size=40M";

@@ -51,7 +51,7 @@ extension StateReader {
         let isPresent = try readStored(name) { reader in
             let key = try reader.read(Key.self)
             map[key] = .some(try reader.read(Value.self))
-            try spill(map.box)
+            try writeIfLarge(map.box)
         } reference: { bytes in
             var rows = try rows(at: bytes, as: .of(Property<Key, Value>.self))
             if isCounted, rows.counts == nil {

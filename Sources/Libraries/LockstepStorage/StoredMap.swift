@@ -76,13 +76,14 @@ extension StoredMap: ExpressibleByDictionaryLiteral {
 extension Rows {
     /// Returns the result of a read. After an error the replica stops, and this function never returns.
     func orAbandon<Result>(_ read: () throws -> Result) -> Result {
-        do {
-            return try read()
-        } catch {
-            guard let table else {
-                preconditionFailure("a type must decode the same bytes in the same way each time: \(error)")
-            }
-            table.database.abandon(because: error)
+        do { return try read() } catch { abandon(because: error) }
+    }
+
+    /// Stops the replica after a read has failed.
+    func abandon(because error: any Error) -> Never {
+        guard let table else {
+            preconditionFailure("a type must decode the same bytes in the same way each time: \(error)")
         }
+        table.database.abandon(because: error)
     }
 }

@@ -80,7 +80,7 @@ extension StateReader {
         }
         try map.values.box.value.forEach { key, value in
             map.summaries[try key.decoded() as Key] = Summary(of: try value.decoded())
-            try spill(map.summaries.box)
+            try writeIfLarge(map.summaries.box)
         }
         finish(&map.summaries.box)
         return map

@@ -44,6 +44,14 @@ distributed actor Canvas {
     @Query distributed func count() -> Int? { tiles.entryCount }
 }
 
+@Replicated
+distributed actor Heap {
+    private var bytes: [UInt8] = []
+
+    distributed func fill(_ count: Int) { bytes = Array(repeating: 1, count: count) }
+    @Query distributed func count() -> Int { bytes.count }
+}
+
 @Suite("Work that exceeds a buffer", .timeLimit(.minutes(2)))
 struct LargeWorkTests {
     @Test("An update whose changes exceed their memory can still be undone")
@@ -56,6 +64,23 @@ struct LargeWorkTests {
             try await cluster.restart()
             #expect(try await canvas["a"].colors() == [1, 1])
             #expect(try await canvas["a"].count() == 2)
+        }
+    }
+
+    @Test("The past of a state in memory is refused if a second copy does not fit, and the present goes on")
+    func largePast() async throws {
+        var options = GroupOptions(durability: .everyMember)
+        options.allowedAtMemoryLimit = ["fill"]
+        try await withTestCluster(of: 1, durable: true) {
+            $0.memoryLimitBytes = 1 << 20
+        } _: { cluster in
+            let heap = try await cluster.host("heap", options: options) { Heap(actorSystem: $0) }
+            try await heap["a"].fill(8 << 20)
+            let version = try await heap["a"].group.takeSnapshot()
+            try await heap["a"].fill(9 << 20)
+            let error = await #expect(throws: LockstepError.self) { try await heap["a"].at(version: version).count() }
+            #expect(error?.code == .overloaded && error?.message.contains("a second copy") == true)
+            #expect(try await heap["a"].count() == 9 << 20)
         }
     }
 

@@ -51,6 +51,43 @@ struct StoredGroupTests {
         }
     }
 
+    @Test("A node that needs a second snapshot keeps the files of the first")
+    func secondTransfer() async throws {
+        var options = GroupOptions(durability: .everyMember)
+        options.snapshots.retention = .snapshots(1)
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let archive = try await cluster.host("archive", options: options) { Archive(actorSystem: $0) }
+            var files: [Set<URL>] = []
+            for start in [0, 300] {
+                try await cluster.crash(["c"])
+                try await archive["a"].add(start..<start + 300)
+                for name in ["a", "b"] { try await archive[name].group.takeSnapshot() }
+                try await cluster.start(["c"])
+                #expect(try await archive["c"].has(exactly: 0..<start + 300))
+                files.append(Set(try databaseFiles(named: ".blob", in: cluster.directory(of: "c"))))
+            }
+            #expect(!files[0].isEmpty && files[0].isStrictSubset(of: files[1]))
+        }
+    }
+
+    @Test("The files of a transfer that will not resume are removed")
+    func leftoverFiles() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let archive = try await cluster.host("archive") { Archive(actorSystem: $0) }
+            try await archive["a"].add(0..<1)
+            let directory = try cluster.directory(of: "a")
+            try await cluster.crash(["a"])
+            let store = try LogStore.open(LocalDisk(directory), .write)
+            let writer = try DatabaseFile.Writer(named: "1.blob", in: store)
+            try store.apply([("archive", { @Sendable in $0.receivedFiles = [writer.result] })])
+            store.close()
+            #expect(try store.disk.list().contains(writer.result.file))
+            try await cluster.start(["a"])
+            try await archive["a"].add(1..<2)
+            #expect(try !store.disk.list().contains(writer.result.file))
+        }
+    }
+
     @Test("A signed history covers the rows")
     func signed() async throws {
         let folder = try TemporaryFolder()

@@ -19,6 +19,7 @@ from harness.power import POWER_CUT_AIMS, forget_unsynced
 from harness.processes import end_together, run, run_lockstep
 from harness.programs import LOCKSTEP, built
 from harness.waiting import until
+from storage.disk_store import file_bytes
 
 NAMES = "abc"
 CONTAINER = 256 << 20
@@ -79,16 +80,6 @@ class Shelves:
     def greatest(self, file, field):
         return max(int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{node.pid}/{file}").read_text())[1]) for node in self.nodes.values())
 
-    def disk_bytes(self):
-        """Returns the size of the first node's directory, in which each file counts once."""
-        sizes = {}
-        for folder, _, names in os.walk(self.data / "a"):
-            for name in names:
-                with contextlib.suppress(FileNotFoundError):
-                    status = os.stat(f"{folder}/{name}")
-                    sizes[status.st_ino] = status.st_size
-        return sum(sizes.values())
-
 
 @pytest.fixture
 def shelves(processes, tmp_path):
@@ -105,8 +96,7 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shel
         restart = statistics.median(shelves.restart() for _ in range(3))
         print(f"{end * ROW // 10**6} MB: peak {peak // 10**6} MB, {written:.2f} bytes written for a byte, restart {restart:.2f} s")
         assert peak < CONTAINER
-    # The first figure includes the zeros of the log's new segments.
-    assert written < 2.5
+        assert written < 2.5
 
     shelves.kill("c")
     shutil.rmtree(shelves.data / "c")
@@ -132,7 +122,7 @@ def test_removed_rows_free_their_space_without_further_writes(shelves):
     shelves.start()
     shelves.ask("a", "add", 0, 20_000, ROW)
     shelves.ask("a", "remove", 100, 20_000)
-    until(lambda: shelves.disk_bytes() < 40 << 20, "the space is free", seconds=120, interval=1)
+    until(lambda: file_bytes(shelves.data / "a", "*", "*/*") < 40 << 20, "the space is free", seconds=120, interval=1)
     assert shelves.check(20_000) == 100
 
 

@@ -58,6 +58,30 @@ def test_a_rolling_restart_the_monitoring_port_a_backup_and_a_restore_work(start
     assert connect_when_serving(restored_port + 2)("MGET", "restarts", "later") == [b"3", None]
 
 
+def test_a_damaged_directory_does_not_end_the_other_nodes_and_damaged_rows_are_refilled(start_store, tmp_path):
+    port = free_ports(3)[0]
+    value = os.urandom(10**6)
+    store = start_store(tmp_path, port, "--nodes=3", "--on-disk")
+    for node in [1, 2, 0]:
+        call = connect_when_serving(port + node)
+    assert call("SET", "key", value) == call("SAVE") == "OK"
+    # The replay of this update reads the damaged row before the node is ready.
+    call("EXPIRE", "key", 9000)
+    store.end()
+    with open(max(tmp_path.glob("node-1/database-*"), key=os.path.getsize), "r+b") as file:
+        os.pwrite(file.fileno(), b"damage", 1000)
+    store = start_store(tmp_path, port, "--nodes=3")
+    assert any("node-1 has ended, and starts again" in line for line in store.stdout)
+    assert connect_when_serving(port)("GET", "key") == value
+
+    store.end()
+    for manifest in tmp_path.glob("node-1/manifest-*"):
+        manifest.write_bytes(b"damage")
+    store = start_store(tmp_path, port, "--nodes=3")
+    assert any("is not started again" in line for line in store.stdout)
+    assert connect_when_serving(port + 1)("GET", "key") == value
+
+
 def test_a_client_connects_with_tls(start_store, tmp_path):
     [port] = free_ports(1)
     certificate = tmp_path / "certificate.pem"

@@ -19,6 +19,9 @@ public struct KeyPosition: ShardKey, RawRepresentable, Comparable {
     /// Creates the first position of a slot, which must be below ``slotCount``.
     public init(firstIn slot: Int) { rawValue = Slot.digests(in: slot..<slot + 1).lowerBound }
 
+    /// Returns the raw values of all positions in a slot.
+    public static func rawValues(in slot: Int) -> ClosedRange<UInt64> { Slot.digests(in: slot..<slot + 1) }
+
     /// The slot, from 0 to 16,383.
     public var slot: Int { Slot.of(digest: rawValue) }
 

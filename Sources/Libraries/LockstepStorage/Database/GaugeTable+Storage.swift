@@ -1,7 +1,7 @@
 import Lockstep
 
 extension NodeStatus.GaugeTable {
-    static func storage(of database: RocksDatabase, _ cache: RowCache, writeTime: Duration) -> Self {
+    static func storage(of database: RocksDatabase, _ cache: RowCache, scannedRows: Int, writeTime: Duration) -> Self {
         let rows = cache.figures
         var table = Self(
             "Rows on disk", labels: [],
@@ -30,13 +30,16 @@ extension NodeStatus.GaugeTable {
                     "lockstep_storage_row_cache_misses_total", heading: "Misses",
                     help: "The lookups that RocksDB has answered."),
                 Column(
+                    "lockstep_storage_scanned_rows_total", heading: "Scanned",
+                    help: "The rows that scans have read from RocksDB."),
+                Column(
                     "lockstep_storage_write_seconds_total", heading: "Writing",
                     help: "The time that the actor has spent on writing rows, or on waiting for compactions."),
             ])
         let counts: [Int] = [
             database[.tableBytes] + database[.blobBytes], database[.blobGarbageBytes],
             database[.pendingCompactionBytes], database[.runningCompactions], database[.blockCacheBytes], rows.bytes,
-            rows.hits, rows.misses,
+            rows.hits, rows.misses, scannedRows,
         ]
         table.add([], values: counts.map(Double.init) + [writeTime / .seconds(1)])
         return table

@@ -31,6 +31,7 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     private let site: DatabaseSite
     let cache = RowCache()
+    let scannedRows = Atomic(0)
     private let changes = StorageMemory.Share(of: .changes)
     /// The nanoseconds that the actor has spent on writes, in which it waits for slow flushes and compactions too.
     private let writeTime = Atomic<Int64>(0)
@@ -182,7 +183,9 @@ final class MapDatabase: StateDatabase, @unchecked Sendable {
 
     var gauges: NodeStatus.GaugeTable? {
         compactor.load().map {
-            .storage(of: $0.database, cache, writeTime: .nanoseconds(writeTime.load(ordering: .relaxed)))
+            .storage(
+                of: $0.database, cache, scannedRows: scannedRows.load(ordering: .relaxed),
+                writeTime: .nanoseconds(writeTime.load(ordering: .relaxed)))
         }
     }
 

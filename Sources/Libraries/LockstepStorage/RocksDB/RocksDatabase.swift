@@ -38,6 +38,8 @@ final class RocksDatabase: @unchecked Sendable {
         "avoid_flush_during_shutdown=true",
         // The commits of the log wait behind one long flush.
         "bytes_per_sync=1M",
+        // The kernel reads ahead of a consumer, and of the reader of a file. It also caches the large values.
+        "advise_random_on_open=false",
         // See `RocksManifest`.
         "file_checksum_gen_factory=FileChecksumGenCrc32cFactory",
     ]
@@ -64,7 +66,6 @@ final class RocksDatabase: @unchecked Sendable {
         rocksdb_options_set_block_based_table_factory(defaults, table)
         let text = (Self.options + ["create_if_missing=\(isNew)"]).joined(separator: ";")
         try Self.attempt(in: folder) { rocksdb_get_options_from_string(defaults, text, options, $0) }
-        rocksdb_options_set_blob_cache(options, Self.cache)
         // Debian's RocksDB 7.8.3 has aborted the process in its own logger. Lockstep reports the errors anyway.
         let aboveAllLevels: Int32 = 6
         rocksdb_options_set_info_log_level(options, aboveAllLevels)

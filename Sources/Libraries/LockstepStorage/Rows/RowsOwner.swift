@@ -69,7 +69,7 @@ extension StateReader {
     }
 
     /// Writes the changes of a map that is being filled, if they have grown large.
-    func spill(_ box: RowsBox) throws {
+    func writeIfLarge(_ box: RowsBox) throws {
         guard box.rows.withLock({ $0.changedBytes }) >= MapDatabase.changedBytesMax else { return }
         try (database as? MapDatabase)?.writePart(of: box)
     }

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The rows of one map in a database, as they were at one moment. Their keys begin with the table's number.
 struct Table: Sendable {
     /// One state of a table.
@@ -46,6 +48,7 @@ struct Table: Sendable {
     }
 
     func nextRow(of cursor: RocksSnapshot.Cursor) throws -> (key: RowKey, value: [UInt8])? {
+        database.scannedRows.add(1, ordering: .relaxed)
         database.noteRead(costing: 1)
         return try cursor.next().map { (RowKey(Array($0.key[MemoryLayout<UInt64>.size...])), $0.value) }
     }

@@ -13,6 +13,9 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
 
         static var keyForm: String { "ShardKey" }
 
+        /// The residents are a property of their own, and are counted there.
+        var knownCount: Int? { box.rows.withLock { $0.counts?.total }.map { $0 - residents.count } }
+
         func decode(_ row: RowKey, _ value: RowValue) throws -> (key: Key, value: Value) {
             let key: Key = try row.shardKey()
             return (key, try decode(value, of: key))
@@ -28,6 +31,8 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     }
 
     private var map = Property()
+    /// Saves each write a look at the residents, which is slow in generic code.
+    private var hasResidents = false
     private let isSized = Value.self is any RowSized.Type
 
     var count: Int { map.box.rows.withLock { $0.counts?.total ?? 0 } }
@@ -35,10 +40,13 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     // MARK: - One key
 
     func value(for key: Key, digest: UInt64) -> Value? {
-        guard map.box.rows.withLock({ $0.hasSlot(of: digest) }) else { return nil }
         let rows = map.box.value
-        return rows.orAbandon {
-            try rows.value(for: rowKey(of: key, digest), caching: cachedForm).map { try map.decode($0, of: key) }
+        guard rows.hasSlot(of: digest) else { return nil }
+        do {
+            guard let row = try rows.value(for: rowKey(of: key, digest), caching: cachedForm) else { return nil }
+            return try map.decode(row, of: key)
+        } catch {
+            rows.abandon(because: error)
         }
     }
 
@@ -93,10 +101,13 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
             value = stored.map { $0.decoded }
             return stored?.row
         }
-        let row = value.flatMap(Self.unencoded)
-        let resident = row == nil ? value : nil
-        if resident != nil || map.residents.endIndex.rank > 0 { map.residents[key] = resident }
-        return resident == nil ? row : .encoded([])
+        if let value, let row = Self.unencoded(value) {
+            if hasResidents { map.residents[key] = nil }
+            return row
+        }
+        map.residents[key] = value
+        hasResidents = !map.residents.isEmpty
+        return value == nil ? nil : .encoded([])
     }
 
     // MARK: - Many keys
@@ -153,7 +164,7 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
             let key = try entry.read(Key.self)
             new.set(
                 .some(try entry.read(Value.self)), for: key, digest: try key.keyPosition.rawValue, wasPresent: false)
-            try reader.spill(new.map.box)
+            try reader.writeIfLarge(new.map.box)
         }
         let migration = reader.rowMigrations[name]
         let isPresent = try reader.readStored(migration?.storedName ?? name, entry: add) { reference in
@@ -168,6 +179,7 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
             }
         }
         if isPresent { self = new }
+        hasResidents = !map.residents.isEmpty
         reader.finish(&map.box)
     }
 }

@@ -37,8 +37,7 @@ extension Rows {
     func count(in digests: ClosedRange<UInt64>) -> Int {
         guard let counts else { return 0 }
         func count(inSlot slot: Int) -> Int {
-            let first = KeyPosition(firstIn: slot).rawValue
-            let whole = first...first + (KeyPosition(firstIn: 1).rawValue - 1)
+            let whole = KeyPosition.rawValues(in: slot)
             let part = digests.clamped(to: whole)
             return part == whole ? counts[slot] : SlotScan(self, in: part).count { _ in true }
         }

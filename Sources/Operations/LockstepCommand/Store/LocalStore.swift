@@ -11,10 +11,19 @@ struct LocalStore {
         /// The time at which the node is started; nil while it runs, and after an error that a restart would not fix.
         var start: ContinuousClock.Instant? = .now
         var wasReady = false
+        /// True if the node was started again after a failure of its storage, and has not become ready since.
+        var isRefilling = false
+        /// The exit code of an error that a restart would not fix.
+        var failure: ProgramExit?
     }
 
     /// The words by which a node says that its port is open.
     static let readyText = "accepts Redis clients at"
+
+    /// `EX_IOERR` of `sysexits.h`. After damage, the next start lets the other nodes refill the directory.
+    private static let storageFailure: Int32 = 74
+    /// `EX_TEMPFAIL`, an error that may pass.
+    private static let temporaryFailure: Int32 = 75
 
     private let command: StoreCommand
     private let count: Int
@@ -54,7 +63,7 @@ struct LocalStore {
             for index in children.indices { try tend(&children[index], index) }
             try await Task.sleep(for: .milliseconds(20))
         }
-        throw ProgramExit.failure
+        throw children.compactMap(\.failure).first ?? ProgramExit.failure
     }
 
     /// Lets the nodes that have no data wait for a node whose directory was restored or promoted.
@@ -76,14 +85,20 @@ struct LocalStore {
         }
         let status = child.process?.status
         for line in child.process?.newLines() ?? [] {
-            child.wasReady = child.wasReady || line.contains(Self.readyText)
+            if line.contains(Self.readyText) {
+                child.wasReady = true
+                child.isRefilling = false
+            }
             Terminal.writeLine(line)
         }
         guard let status else { return }
         child.process = nil
-        // 75 is the code of an error that may pass, as in `sysexits.h`.
-        if case .code(let code) = status, code != 0, code != 75 {
-            guard child.wasReady else { throw ProgramExit(code: code) }
+        if status == .code(Self.storageFailure), !child.isRefilling {
+            child.isRefilling = true
+        } else if case .code(let code) = status, code != 0, code != Self.temporaryFailure {
+            // A wrong option or a busy port ends the command. The other nodes can serve without one node's directory.
+            guard child.wasReady || code == Self.storageFailure else { throw ProgramExit(code: code) }
+            child.failure = ProgramExit(code: code)
             return Terminal.writeLine("\(Self.name(ofNode: index)) has ended with an error, and is not started again.")
         }
         Terminal.writeLine("\(Self.name(ofNode: index)) has ended, and starts again in a second.")

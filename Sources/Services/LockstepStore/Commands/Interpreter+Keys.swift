@@ -256,9 +256,12 @@ extension Interpreter {
     }
 
     fileprivate func randomKey() throws {
-        let entries = keys.entries[keys.indices(in: try coveredSlots())]
-        let start = entries.isEmpty ? 0 : randomNumber(below: entries.count)
-        reply.string([entries.dropFirst(start), entries.prefix(start)].joined().first { keys.isLive($0.value) }?.key)
+        let slots = try coveredSlots()
+        let indices = keys.indices(in: slots)
+        guard !indices.isEmpty else { return reply.null() }
+        let index = indices.lowerBound.advanced(by: randomNumber(below: indices.count))
+        guard level >= 4 else { return reply.string(keys.liveKey(from: index, in: slots)) }
+        reply.string(keys.liveKey(near: index, in: slots, random: randomNumber(below:)))
     }
 
     fileprivate func flush(_ databases: [Int]) throws {
@@ -267,7 +270,7 @@ extension Interpreter {
         // With several shards the keys are removed one by one, so some thousand are enough for one update.
         let count = local.containsAll ? 0 : databases.reduce(0) { $0 + keys.state.databases[$1].count }
         let slots = try coveredSlots(atMost: max(1, KeyPosition.slotCount / (1 + count / 1000)))
-        try keys.removeAll(of: databases, in: slots)
+        try keys.removeAll(of: databases, in: slots, level: level)
         reply.ok()
     }
 

@@ -1,6 +1,9 @@
 import LockstepShards
 
 extension Keyspace {
+    /// The most keys of a slot in which a random key is found by its index.
+    private static let walkedKeysMax = 64
+
     /// Visits the entries that have not expired, from a position up to the first slot that is not local.
     ///
     /// - Parameter goesOn: Receives the number of entries so far, and returns false to stop early.
@@ -19,6 +22,27 @@ extension Keyspace {
         }
         if let next { return KeyPosition(rawValue: next) }
         return slots.upperBound < KeyPosition.slotCount ? KeyPosition(firstIn: slots.upperBound) : nil
+    }
+
+    /// Returns the first live key from a position in the slot that has an index. It goes round within that slot, and then within `slots`.
+    ///
+    /// On disk, an index can only be found by a walk from the start of its slot, and one hash tag may put all keys into that slot.
+    func liveKey(near index: ReplicatedIndex, in slots: Range<Int>, random: (Int) -> Int) -> ByteString? {
+        let slot = slots.partitionPoint { indices(in: $0..<$0 + 1).upperBound > index }
+        let positions = KeyPosition.rawValues(in: slot)
+        let inSlot = indices(in: slot..<slot + 1)
+        // The gaps between positions differ, so an index is fairer wherever the walk is short.
+        guard inSlot.count > Self.walkedKeysMax else { return liveKey(from: index, in: slots) }
+        let start = KeyPosition(rawValue: positions.lowerBound + UInt64(random(positions.count)))
+        let rest = entries.entries(from: start).lazy.prefix { $0.key.keyPosition.slot == slot }
+        return rest.first { isLive($0.value) }?.key ?? liveKey(from: inSlot.lowerBound, in: slots)
+    }
+
+    /// Returns the first live key from an index on. It goes round within some slots.
+    func liveKey(from index: ReplicatedIndex, in slots: Range<Int>) -> ByteString? {
+        let all = indices(in: slots)
+        return [index..<all.upperBound, all.lowerBound..<index].lazy.flatMap(entries(at:)).first { isLive($0.value) }?
+            .key
     }
 
     /// Returns false for an entry whose deadline has passed, and that no update has removed yet.

@@ -4,7 +4,8 @@
 ///
 /// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
 /// From level 3 on, most requests of several shards leave their values in place.
-@Replicated(level: 3)
+/// From level 4 on, `RANDOMKEY` picks by position, and `FLUSHDB` leaves a long agenda to timers.
+@Replicated(level: 4)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
@@ -199,6 +200,21 @@ distributed actor StoreShard: ResultAware {
         }
     }
 
+    /// Takes the keys of flushed databases off a part of the agenda, and sets a timer for the next part.
+    @Since(4)
+    distributed func tidyAgenda(of databases: [Int], from start: KeyPosition) throws {
+        try withKeyspace(nil) { keys, local in
+            if let next = keys.tidyAgenda(of: databases, from: start, local) {
+                scheduleTidying(of: databases, from: next)
+            }
+        }
+    }
+
+    private func scheduleTidying(of databases: [Int], from start: KeyPosition) {
+        // Without room for a timer, a sweep removes each of those keys when its time comes.
+        _ = try? checkingLimits { after(.zero).tidyAgenda(of: databases, from: start) }
+    }
+
     // MARK: - Lending the state
 
     /// Runs `body` with the shard's state, and then sends the changes to their subscriptions.
@@ -226,7 +242,11 @@ distributed actor StoreShard: ResultAware {
                     }
                 }
                 exchangeState(with: &keys.state)
-                let changes = exchange(&keys.consequences, with: .init()).changes
+                let consequences = exchange(&keys.consequences, with: .init())
+                if !consequences.untidyDatabases.isEmpty {
+                    scheduleTidying(of: consequences.untidyDatabases, from: KeyPosition(firstIn: 0))
+                }
+                let changes = consequences.changes
                 if !changes.isEmpty, canReturnBorrowedEntries() {
                     for change in changes { send(change, from: local.shardIndex) }
                 }

@@ -108,8 +108,11 @@ struct PartitionLogs {
             byteCount += batch.byteCount
             batchCount += 1
         }
-        result.bytes.reserveCapacity(byteCount)
-        for batch in batches.values[keys].values.prefix(batchCount) { result.bytes += batch.bytes }
+        for batch in batches.values[keys].values.prefix(batchCount) {
+            // A single batch is not copied.
+            if result.bytes.isEmpty { result.bytes = batch.bytes } else { result.bytes += batch.bytes }
+            if batchCount > 1 { result.bytes.reserveCapacity(byteCount) }
+        }
     }
 
     /// Returns the first record among some offsets of a partition whose time is not before `time`.
