@@ -4,15 +4,16 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
     package let file: String
     /// The name that the database has given the file.
     package let name: String
+    /// A random number that all copies of the file share; nil if an earlier release has made the file or a copy.
+    ///
+    /// Different files can have the same name, size and checksum, for example if they hold pages that end with their own CRC32C.
+    package let identity: UInt64?
     package fileprivate(set) var bytes = 0
     /// The CRC32C of the file.
     package fileprivate(set) var checksum: UInt64 = 0
 
     /// True for the large files, whose damage the database notices when it reads them. It may not notice damage in its other files.
     package var hasRows: Bool { name.hasSuffix(".sst") || name.hasSuffix(".blob") }
-
-    /// A text that is the same for all copies of the file, in any directory.
-    package var contentID: String { "\(name) \(bytes) \(checksum)" }
 
     /// Reads the whole file, and throws if it is damaged.
     func verify(on disk: any Disk) throws(LogError) {
@@ -65,17 +66,17 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
         /// Nil once the file is finished, since a snapshot may have thousands of files.
         private var file: (any DiskFile)?
 
-        /// Begins an empty file.
-        package init(named name: String, in store: LogStore) throws(LogError) {
+        /// Begins a copy of a file.
+        package init(named name: String, identity: UInt64?, in store: LogStore) throws(LogError) {
             pin = store.pinNewFile(LogStore.databasePrefix)
-            result = DatabaseFile(file: pin.files[0], name: name)
+            result = DatabaseFile(file: pin.files[0], name: name, identity: identity)
             file = try store.disk.open(result.file, forWriting: true, isDirect: false)
         }
 
         /// Makes a hard link to a file in a folder of the same file system, and finishes that link.
         package init(linking name: String, in folder: LocalDisk, into store: LogStore) throws(LogError) {
             pin = store.pinNewFile(LogStore.databasePrefix)
-            result = DatabaseFile(file: pin.files[0], name: name)
+            result = DatabaseFile(file: pin.files[0], name: name, identity: .random(in: .min ... .max))
             try folder.link(name, to: "\(store.disk.path)/\(result.file)")
             let file = try store.disk.open(result.file, forWriting: true, isDirect: false)
             let buffer = BlockBuffer()

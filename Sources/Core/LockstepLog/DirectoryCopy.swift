@@ -45,6 +45,7 @@ package struct DirectoryCopy {
             history.truncate(to: history.end)
             if let first = history.snapshots.first { history.removeAll(before: first) }
             history.receivedFiles = nil
+            history.damagedFiles = nil
             change(group, &history)
             manifest.groups[group] = history
         }
@@ -79,7 +80,7 @@ package struct DirectoryCopy {
         let segmentFiles = extents.map(\.segment).sorted { $0.number < $1.number }.map(\.file)
         let databaseFiles = Dictionary(grouping: histories.flatMap(\.snapshots).flatMap(\.databaseFiles), by: \.file)
         let baseFiles = Dictionary(
-            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.contentID)
+            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.identity)
         let total = sizes.values.reduce(0, +)
         var done = 0
         for name in segmentFiles + snapshotFiles {
@@ -88,7 +89,7 @@ package struct DirectoryCopy {
             let open = opened.removeValue(forKey: name)
             noteProgress(.copying(done: done, of: total))
             done += size
-            if let file = databaseFiles[name]?.first, let same = baseFiles[file.contentID]?.first,
+            if let identity = databaseFiles[name]?.first?.identity, let same = baseFiles[identity]?.first,
                 try link(same, as: name)
             {
                 continue

@@ -19,6 +19,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var needsScrub: Bool?
     /// The database files of a snapshot that has arrived in part. The next transfer need not send them again.
     package var receivedFiles: [DatabaseFile]?
+    /// The database files of a snapshot that was given up after damage. They are kept for an operator until the history is repaired.
+    package var damagedFiles: [DatabaseFile]?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
@@ -44,7 +46,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
 
     /// The names of the files that the history needs.
     package var files: [String] {
-        snapshots.fileSizes.keys.sorted() + extents.map(\.segment.file) + (receivedFiles ?? []).map(\.file)
+        let unused = (receivedFiles ?? []) + (damagedFiles ?? [])
+        return snapshots.fileSizes.keys.sorted() + extents.map(\.segment.file) + unused.map(\.file)
     }
 
     /// Returns the bytes of a snapshot and of all that follows it. A file that several snapshots share counts once.

@@ -34,7 +34,7 @@ public struct FileError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case tooManyLocks
         /// The file was deleted, or the session in which it was opened has ended (`ESTALE`).
         case stale
-        /// A mount has the file open as a model file, so its bytes cannot be overwritten or cut off (`ETXTBSY`).
+        /// A mount caches the file for a reader, so the file cannot be changed in place (`ETXTBSY`).
         case busy
     }
 

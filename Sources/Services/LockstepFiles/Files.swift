@@ -203,7 +203,8 @@ extension Node {
         if options.ringBytes == nil { options.ringBytes = 8 << 20 }
         // At the memory limit, programs must still be able to read files, and to remove or truncate them.
         options.allowedAtMemoryLimit.formUnion([
-            "remove", "setAttributes", "open", "protect", "close", "lock", "setCapacity", "grantLease", "endLeases",
+            "remove", "setAttributes", "open", "openForReading", "close", "lock", "setCapacity", "grantLease",
+            "endLeases",
         ])
         return Files(try await host(GroupID(name), options: options) { FileTree(actorSystem: $0) })
     }

@@ -20,7 +20,8 @@ package final class Mount: Sendable {
         let file: FileAttributes
         let user: UInt32
         let isCached: Bool
-        var hasLocked = false
+        /// The owners that may hold a lock through the handle.
+        var lockOwners: Set<UInt64> = []
         /// The ``TreeConnection/generation`` in which the handle was opened last.
         var generation: Int
     }
@@ -42,8 +43,10 @@ package final class Mount: Sendable {
     private static let retryPause = Duration.milliseconds(250)
     /// The pauses between two queries for a busy lock. They double, and the longest pause is the most that a free lock stays unused.
     private static let lockPauses = Duration.milliseconds(1) ... .milliseconds(32)
-    /// The pauses before a change of a protected file is repeated. The kernel reports that a reader has closed a file only afterwards.
-    private static let busyPauses: [Duration] = [.milliseconds(5), .milliseconds(50), .milliseconds(500), .seconds(1)]
+    /// The time for which a writer waits for cached readers, or such a reader for writers, and the pauses between its attempts. The kernel
+    /// reports the closing of a file only after `close` has returned.
+    private static let busyTimeout = Duration.seconds(1)
+    private static let busyPauses = Duration.milliseconds(2) ... .milliseconds(32)
     /// The size of the shortest `fuse_dirent`: 24 bytes, and a name that is padded to eight.
     private static let direntBytesMin = 32
 
@@ -154,7 +157,7 @@ package final class Mount: Sendable {
     {
         let answer: FuseAnswer
         do {
-            answer = try await outlastingReaders { try await self.answer(operation, request, in: session) }
+            answer = try await retryingWhileBusy { try await self.answer(operation, request, in: session) }
         } catch let error as FileError {
             answer = .status(error.code.errorNumber)
         } catch {
@@ -171,17 +174,20 @@ package final class Mount: Sendable {
         }
     }
 
-    private nonisolated(nonsending) func outlastingReaders(
-        _ body: nonisolated(nonsending) () async throws -> FuseAnswer
-    ) async throws -> FuseAnswer {
-        for pause in Self.busyPauses {
+    private nonisolated(nonsending) func retryingWhileBusy<Value>(
+        _ body: nonisolated(nonsending) () async throws -> Value
+    ) async throws -> Value {
+        var waited = Duration.zero
+        var pause = Self.busyPauses.lowerBound
+        while true {
             do {
                 return try await body()
-            } catch let error as FileError where error.code == .busy {
+            } catch let error as FileError where error.code == .busy && waited < Self.busyTimeout {
                 try await Task.sleep(for: pause)
+                waited += pause
+                pause = min(pause * 2, Self.busyPauses.upperBound)
             }
         }
-        return try await body()
     }
 
     private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64, in session: FuseSession)
@@ -227,19 +233,22 @@ package final class Mount: Sendable {
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
         case .open where isPast: return .opened(handle: 0, isCached: true)
-        case .open(let file, let user, let truncates, let isReadOnly):
+        case .open(let file, let user, truncates: false, isReadOnly: true):
             let asked = Timestamp.present
             let generation = tree.generation
-            let (attributes, handle) = try await open { tree, handle in
+            let ((attributes, isCached), handle) = try await open { tree, handle in
+                try await openForReading(file, as: handle, for: user, wantsCache: pages.contains(file), in: tree)
+            }
+            readers.withLock {
+                $0[handle] = Reader(file: attributes, user: user, isCached: isCached, generation: generation)
+            }
+            if isCached { await pages.validate(attributes, asked: asked, in: session) }
+            return .opened(handle: handle, isCached: isCached)
+        case .open(let file, let user, let truncates, _):
+            let (_, handle) = try await open { tree, handle in
                 try await tree.open(Location(file), as: handle, for: user, truncates: truncates)
             }
-            guard isReadOnly else { return .opened(handle: handle, isCached: false) }
-            // A file without protection is not cached. The nodes of an earlier release cannot protect files.
-            let cached = pages.contains(file) ? try? await tree.call { try await $0.protect(handle) } : nil
-            let reader = Reader(file: cached ?? attributes, user: user, isCached: cached != nil, generation: generation)
-            readers.withLock { $0[handle] = reader }
-            if let cached { await pages.validate(cached, asked: asked, in: session) }
-            return .opened(handle: handle, isCached: reader.isCached)
+            return .opened(handle: handle, isCached: false)
         case .createAndOpen(let location, let new, let isExclusive, let truncates):
             let (attributes, handle) = try await open { tree, handle in
                 try await tree.createAndOpen(location, new, as: handle, isExclusive: isExclusive, truncates: truncates)
@@ -262,7 +271,11 @@ package final class Mount: Sendable {
         case .lock where isPast: break
         case .testLock where isPast: return .conflict(nil)
         case .lock(let lock, let file, let waits):
-            readers.withLock { $0[lock.handle]?.hasLocked = true }
+            readers.withLock { readers in
+                readers[lock.handle]?.lockOwners.insert(lock.owner)
+                let releasesAll = lock.mode == .unlocked && lock.first == 0 && lock.last == .max
+                if releasesAll { readers[lock.handle]?.lockOwners.remove(lock.owner) }
+            }
             return .status(try await take(lock, on: file, waits: waits, request))
         case .testLock(let lock):
             return .conflict(try await tree.call { try await $0.conflict(with: lock) }.map(hidingOtherHosts))
@@ -283,9 +296,9 @@ package final class Mount: Sendable {
     // MARK: - Open files
 
     /// Opens a file with a new handle. If the outcome is unknown, the handle is closed, because the file may be open.
-    private nonisolated(nonsending) func open(
-        _ body: nonisolated(nonsending) (FileTree.Handle, UInt64) async throws -> FileAttributes
-    ) async throws -> (attributes: FileAttributes, handle: UInt64) {
+    private nonisolated(nonsending) func open<Value>(
+        _ body: nonisolated(nonsending) (FileTree.Handle, UInt64) async throws -> Value
+    ) async throws -> (Value, handle: UInt64) {
         let handle = firstHandle &+ handleCount.add(1, ordering: .relaxed).oldValue
         do {
             return (try await tree.call { try await body($0, handle) }, handle)
@@ -318,6 +331,23 @@ package final class Mount: Sendable {
 
     // MARK: - Readers
 
+    /// Opens a reader. The reader may not cache a file that is being written, nor any file while a node runs an earlier release.
+    private nonisolated(nonsending) func openForReading(
+        _ file: UInt64, as handle: UInt64, for user: UInt32, wantsCache: Bool, in tree: FileTree.Handle
+    ) async throws -> (attributes: FileAttributes, isCached: Bool) {
+        let location = Location(file)
+        do {
+            let attributes = try await retryingWhileBusy {
+                try await tree.openForReading(location, as: handle, for: user, wantsCache ? .cached : .direct)
+            }
+            return (attributes, wantsCache)
+        } catch let error as FileError where error.code == .busy {
+            return (try await tree.openForReading(location, as: handle, for: user, .direct), false)
+        } catch let error as LockstepError where error.code == .methodUnavailable {
+            return (try await tree.open(location, as: handle, for: user, truncates: false), false)
+        }
+    }
+
     private nonisolated(nonsending) func read(_ file: UInt64, through handle: UInt64, from offset: Int, count: Int)
         async throws -> [UInt8]
     {
@@ -337,28 +367,26 @@ package final class Mount: Sendable {
 
     /// Opens the handle of a reader again after its session has ended, unless the reader may have lost a lock, or the file has changed.
     private nonisolated(nonsending) func reopen(_ handle: UInt64) async throws {
-        guard let reader = readers.withLock({ $0[handle] }), !reader.hasLocked,
+        guard let reader = readers.withLock({ $0[handle] }), reader.lockOwners.isEmpty,
             let file = try await tree.attributes(at: Location(reader.file.id)), file.size == reader.file.size,
             reader.isCached || file.modified == reader.file.modified
         else { return }
         let generation = tree.generation
         do {
             _ = try await tree.call {
-                try await $0.open(Location(file.id), as: handle, for: reader.user, truncates: false)
+                try await openForReading(file.id, as: handle, for: reader.user, wantsCache: reader.isCached, in: $0)
             }
         } catch let error as FileError where error.code == .invalid {
             // Another request has opened the handle.
         }
-        // After an error, the next check of the mappings tries again.
-        let isRestored = reader.isCached ? (try? await tree.call { try await $0.protect(handle) }) != nil : true
         let isReleased = readers.withLock { readers in
-            if isRestored { readers[handle]?.generation = generation }
+            readers[handle]?.generation = generation
             return readers[handle] == nil
         }
         if isReleased { await close(handle) }
     }
 
-    /// Protects the cached files again after a lost session, and drops the pages of those that have changed meanwhile. A program that reads
+    /// Opens the cached files again after a lost session, and drops the pages of those that have changed meanwhile. A program that reads
     /// a mapping causes no request. Runs until the task is cancelled.
     private func checkMappings(in session: FuseSession) async throws {
         while true {

@@ -24,8 +24,9 @@ final class PageCache: Sendable {
         let name = String(decoding: name, as: UTF8.self)
         let matches = patterns.contains { fnmatch($0, name, 0) == 0 }
         files.withLock { files in
-            guard matches else { return files[file.id] = nil }
-            guard files[file.id] == nil else { return }
+            // With a second name, another process may be about to open the file under that name.
+            if !matches, file.linkCount == 1 { files[file.id] = nil }
+            guard matches, files[file.id] == nil else { return }
             if files.count >= Self.filesMax, let other = files.keys.first { files[other] = nil }
             files[file.id] = .some(nil)
         }

@@ -78,7 +78,7 @@ struct StoredGroupTests {
             let directory = try cluster.directory(of: "a")
             try await cluster.crash(["a"])
             let store = try LogStore.open(LocalDisk(directory), .write)
-            let writer = try DatabaseFile.Writer(named: "1.blob", in: store)
+            let writer = try DatabaseFile.Writer(named: "1.blob", identity: 1, in: store)
             try store.apply([("archive", { @Sendable in $0.receivedFiles = [writer.result] })])
             store.close()
             #expect(try store.disk.list().contains(writer.result.file))
@@ -86,6 +86,32 @@ struct StoredGroupTests {
             try await archive["a"].add(1..<2)
             #expect(try !store.disk.list().contains(writer.result.file))
         }
+    }
+
+    @Test(
+        "A backup does not take another file of its base for its own, although the name, the size and the checksum are equal"
+    )
+    func equalChecksums() throws {
+        let folder = try TemporaryFolder()
+        let owner = Manifest(owner: LogOwner(cluster: "test", node: "a"), identity: 1)
+        // The second contents differ from the first by the polynomial of CRC32C.
+        let contents: [[UInt8]] = [[0, 0, 0, 0, 0], [0xF1, 0x76, 0xEC, 0x05, 0x01]]
+        let stores = try contents.map { bytes in
+            let store = try LogStore.open(LocalDisk("\(folder.path)/\(bytes[0])"), .create(owner))
+            try store.apply([])
+            try Data(bytes).write(to: URL(fileURLWithPath: "\(folder.path)/1.blob"), options: .atomic)
+            let file = try DatabaseFile.Writer(linking: "1.blob", in: LocalDisk(folder.path), into: store)
+            let layer = try store.makeSnapshot(at: LogPosition())
+            try layer.finish()
+            layer.attach([file.result], keeping: [file])
+            try store.apply([("archive", { @Sendable in $0.add(layer.snapshot) })])
+            return store
+        }
+        #expect(Set(try stores.map { try history(in: $0.disk.path).snapshots[0].databaseFiles[0].checksum }).count == 1)
+        var copy = try DirectoryCopy(on: LocalDisk("\(folder.path)/copy"))
+        copy.base = stores[0]
+        try copy.fill(from: stores[1], as: owner, coding: .wire)
+        #expect(try Array(Data(contentsOf: databaseFiles(named: ".blob", in: "\(folder.path)/copy")[0])) == contents[1])
     }
 
     @Test("A signed history covers the rows")

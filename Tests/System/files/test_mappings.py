@@ -9,6 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from harness.waiting import repeating
+
 
 def mapped(path):
     with open(path, "rb") as file:
@@ -27,8 +29,8 @@ def test_a_new_mapping_sees_each_change_even_with_the_same_size_and_time(folders
 def test_a_mapped_file_can_be_replaced_but_not_changed_in_place(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
     theirs.write_bytes(b"old")
-    with open(theirs, "r+b", buffering=0) as writer, mapped(ours) as mapping:
-        for change in [lambda: writer.write(b"new"), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
+    with mapped(ours) as mapping:
+        for change in [lambda: open(theirs, "r+b"), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
             with pytest.raises(OSError) as refusal:
                 change()
             assert refusal.value.errno == errno.ETXTBSY
@@ -37,20 +39,41 @@ def test_a_mapped_file_can_be_replaced_but_not_changed_in_place(folders):
         assert (mapping[:], ours.read_bytes()) == (b"old", b"new")
 
 
-def test_a_reader_does_not_keep_a_download_from_growing(folders):
+def test_a_reader_that_comes_after_a_writer_caches_nothing_and_does_not_disturb_that_writer(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
-    theirs.write_bytes(b"long")
-    with open(ours, "rb") as reader, open(theirs, "ab", buffering=0) as writer:
-        writer.write(b"er")
-        with pytest.raises(OSError) as refusal:
-            os.pread(reader.fileno(), 6, 0)
-        assert refusal.value.errno == errno.ESTALE
-    assert ours.read_bytes() == b"longer"
+    with open(theirs, "wb") as writer, open(ours, "rb") as reader:
+        for contents in [b"old", b"longer"]:
+            os.pwrite(writer.fileno(), contents, 0)
+            assert os.pread(reader.fileno(), 9, 0) == contents
+        with pytest.raises(OSError, match="No such device"):
+            mapped(ours)
+        writer.close()
+        assert mapped(ours)[:] == b"longer"
+
+
+def test_a_lookup_of_a_second_name_does_not_keep_a_file_from_being_mapped(folders):
+    (folders[0] / "a.npy").write_bytes(b"a")
+    os.link(folders[0] / "a.npy", folders[0] / "a.bak")
+    with repeating((folders[0] / "a.bak").stat, pause=0):
+        assert {mapped(folders[0] / "a.npy")[:] for _ in range(50)} == {b"a"}
+
+
+def test_a_reader_whose_lock_was_released_outlives_a_lost_session(cluster):
+    cluster = cluster()
+    lost, other = cluster.mount("--session-timeout", "1s"), cluster.mount()
+    (lost / "a.npy").write_bytes(b"a")
+    with open(lost / "a.npy", "rb") as reader, open(lost / "lock", "w") as holder:
+        fcntl.flock(reader, fcntl.LOCK_SH)
+        fcntl.flock(reader, fcntl.LOCK_UN)
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        with cluster.processes[lost].stopped(), open(other / "lock") as waiter:
+            fcntl.flock(waiter, fcntl.LOCK_EX)
+        assert reader.read() == b"a"
 
 
 def test_a_shared_mapping_for_writing_is_refused(folders):
     (folders[0] / "a.npy").write_bytes(b"a")
-    with mapped(folders[0] / "a.npy"), open(folders[0] / "a.npy", "r+b") as file, pytest.raises(OSError) as refusal:
+    with open(folders[0] / "a.npy", "r+b") as file, pytest.raises(OSError) as refusal:
         mmap.mmap(file.fileno(), 0)
     assert refusal.value.errno == errno.ENODEV
 

@@ -59,10 +59,17 @@ class DiskStore(KafkaStore):
     def figure(self, file, field, nodes=NODES):
         return max(int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{self.processes[node].pid}/{file}").read_text())[1]) for node in nodes)
 
-    def metric(self, name):
-        """Returns a metric of the first shard on the first node."""
+    def last_metric(self, name):
         text = get_page(LOOPBACK, self.monitoring_ports[0], "/metrics")[1]
         return float(re.search(rf'^lockstep_{name}{{.*group="store/0".*}} (.+)', text, re.MULTILINE)[1])
+
+    def metric(self, name):
+        """Returns a present metric of the first shard on the first node. That takes an update, because a node may repeat its last report."""
+        updates = self.last_metric("updates_total")
+        with contextlib.closing(self.connect(0)) as call:
+            call("DEL", "absent")
+        until(lambda: self.last_metric("updates_total") > updates, "the node has made a new report")
+        return self.last_metric(name)
 
     def peak(self):
         return self.figure("status", "VmHWM") << 10

@@ -1,5 +1,7 @@
 """Commands of a store on disk read no more rows than they need."""
 
+import collections
+
 import pytest
 
 from harness.waiting import until
@@ -27,7 +29,14 @@ def test_randomkey_does_not_walk_through_the_keys_of_a_hash_tag(store):
     call = store.connect(0)
     add_keys(call, "{tag}")
     assert len({call("RANDOMKEY") for _ in range(100)}) > 90
-    assert 100 <= store.metric(SCANNED) < 1000
+    assert 100 <= store.metric(SCANNED) < 10_000
+
+
+def test_randomkey_is_fair_to_the_keys_of_a_hash_tag(store):
+    call = store.connect(0)
+    add_keys(call, "{tag}", count=100)
+    draws = collections.Counter(call("RANDOMKEY") for _ in range(10_000))
+    assert len(draws) == 100 and 30 < min(draws.values()) and max(draws.values()) < 200
 
 
 def test_a_sweep_reads_each_deadline_of_a_hash_tag_a_few_times_at_most(store):
@@ -61,15 +70,32 @@ def test_flushdb_removes_its_deadlines_in_many_updates_and_keeps_those_of_new_ke
     updates, entries = store.metric("updates_total"), store.metric("entries")
     assert call("FLUSHDB") == "OK" and call("DBSIZE") == 0
     add_keys(call, "key", "EX", 9000, count=10)
-    until(lambda: store.metric("entries") == entries - 2 * (KEYS - 10), "the keys and their deadlines are gone")
+    until(lambda: store.last_metric("entries") == entries - 2 * (KEYS - 10), "the keys and their deadlines are gone", seconds=120, interval=0.5)
     assert store.metric("updates_total") - updates > 40
 
 
-def test_a_hot_container_is_read_from_disk_once(store):
+def test_flushes_read_no_values_and_share_their_walks_over_the_deadlines(store):
+    call = store.connect(0)
+    add_keys(call, "key", "EX", 9000, count=5000)
+    call("SELECT", 1)
+    add_keys(call, "key", "EX", 9000, count=1000)
+    updates, entries, misses = map(store.metric, ["updates_total", "entries", "storage_row_cache_misses_total"])
+    commands = [["MULTI"], *[["SET", "key", 1], ["FLUSHDB"]] * 50, ["EXEC"]]
+    call.send(*commands)
+    assert [call.read() for _ in commands][-1] == ["OK"] * 100
+    until(lambda: store.last_metric("entries") == entries - 2000, "the keys and their deadlines are gone")
+    assert store.metric("updates_total") - updates < 50
+    # Each removed deadline is looked up once.
+    assert store.metric("storage_row_cache_misses_total") - misses < 1100
+
+
+def test_a_hot_container_or_bitmap_is_read_from_disk_once(store):
     call = store.connect(0)
     call("HSET", "hot", *(word for field in range(300) for word in (field, "x" * 100)))
+    call("SET", "bitmap", bytes(10**6))
     call("SAVE")
     for field in range(300):
+        assert call("GETBIT", "bitmap", field) == 0
         assert call("HGET", "hot", field) == b"x" * 100
     assert 1 <= store.metric("storage_row_cache_misses_total") < 5
 

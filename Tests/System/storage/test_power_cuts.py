@@ -38,16 +38,15 @@ def append_until_the_end(path, count):
     return count
 
 
-def produce_until_the_end(store, count, has_ended):
+def produce_until_the_end(producer, count, has_ended):
     """Returns the number of records that were answered."""
-    producer = kafka.Producer({"bootstrap.servers": store.brokers[0], "enable.idempotence": True, "log_level": 0})
     outcomes = []
     while not has_ended.is_set() and not any(outcomes):
         if len(producer) == 0:
             producer.produce("events", noise(count + len(outcomes), PIECE), on_delivery=lambda error, _: outcomes.append(error))
         producer.poll(0.05)
     producer.purge()
-    return count + outcomes.count(None)
+    return count + sum(error is None for error in outcomes)
 
 
 def count_keys(store, node):
@@ -91,8 +90,9 @@ def test_power_cuts_lose_no_key_no_record_and_no_byte_of_a_file(processes, tmp_p
         run("mount -o loop", tmp_path / "image", store.folder)
         store.start_all()
         store.processes["mount"] = start_mount(store, file.parent)
+        producer = kafka.Producer({"bootstrap.servers": store.brokers[0], "retries": 0, "log_level": 0})
         # A producer's request for metadata creates the topic.
-        kafka.Producer({"bootstrap.servers": store.brokers[0]}).list_topics("events", timeout=60)
+        producer.list_topics("events", timeout=60)
         # Each round compares the new bytes, and the last round compares all bytes.
         pieces = count_pieces(file, compared_from=pieces if turn < rounds else 0)
         records = count_records(store, compared_from=records if turn < rounds else 0)
@@ -105,7 +105,7 @@ def test_power_cuts_lose_no_key_no_record_and_no_byte_of_a_file(processes, tmp_p
         with ThreadPoolExecutor(len(NODES) + 2) as pool:
             counting = [pool.submit(count_until_the_end, store, node) for node in NODES]
             appending = pool.submit(append_until_the_end, file, pieces)
-            producing = pool.submit(produce_until_the_end, store, records, has_ended)
+            producing = pool.submit(produce_until_the_end, producer, records, has_ended)
             try:
                 time.sleep(random.uniform(0.05, 0.8))
                 forget_unsynced(store.path(0), POWER_CUT_AIMS[turn % len(POWER_CUT_AIMS)])

@@ -77,6 +77,21 @@ def test_a_transfer_resumes_after_a_restart_of_the_newcomer():
         store.check_keys(1000, node=2)
 
 
+def test_a_damaged_node_keeps_its_files_until_it_is_refilled():
+    with DiskStore() as store:
+        store.write_keys(range(400))
+        store.kill(2)
+        files = sorted(store.path(2).glob("database-*"), key=os.path.getmtime)
+        damaged, intact = [file for file in files if file.stat().st_size > MB][:2]
+        os.truncate(damaged, 100)
+        store.start(2)
+        until(lambda: len(set(store.path(2).glob("database-*")) - set(files)) > 2, "the transfer has begun", interval=0.005)
+        assert intact.exists()
+        store.start_all()
+        store.check_keys(400, node=2)
+        until(lambda: not intact.exists(), "the former files are gone")
+
+
 def test_the_sizing_page_has_the_metrics_of_rows_on_disk():
     def names(text):
         return set(re.findall(r"lockstep_storage_\w+", text))

@@ -78,8 +78,13 @@ def test_a_damaged_directory_does_not_end_the_other_nodes_and_damaged_rows_are_r
     for manifest in tmp_path.glob("node-1/manifest-*"):
         manifest.write_bytes(b"damage")
     store = start_store(tmp_path, port, "--nodes=3")
-    assert any("is not started again" in line for line in store.stdout)
+    assert any("node-1 has ended, and starts again in 2 seconds" in line for line in store.stdout)
     assert connect_when_serving(port + 1)("GET", "key") == value
+
+    store.end()
+    for manifest in tmp_path.glob("node-2/manifest-*"):
+        manifest.write_bytes(b"damage")
+    assert start_store(tmp_path, port, "--nodes=3").wait(timeout=60) == 74
 
 
 def test_a_client_connects_with_tls(start_store, tmp_path):

@@ -5,9 +5,10 @@ import Synchronization
 ///
 /// The cache has the latest revision of each table only. It drops the rows that were not used while it has taken in half of its size.
 final class RowCache: Sendable {
-    /// The largest row that is worth caching as bytes, and the largest whose decoding is saved too.
+    /// The largest row that is worth caching as bytes.
     private static let encodedBytesMax = 4 << 10
-    private static let unencodedBytesMax = 128 << 10
+    /// The number of the largest decoded rows that the cache can hold.
+    private static let rowsMin = 6
     /// The memory that a row takes beside its key and its value, roughly.
     private static let rowBytes = 200
 
@@ -17,7 +18,7 @@ final class RowCache: Sendable {
         /// Nil if the table lacks the key.
         let value: RowValue?
 
-        var byteCount: Int { rowBytes + key.bytes.count + (RowCache.bytes(of: value) ?? 0) }
+        var byteCount: Int { rowBytes + key.bytes.count + RowCache.bytes(of: value) }
     }
 
     private struct State {
@@ -77,7 +78,7 @@ final class RowCache: Sendable {
     func noteRead(_ value: RowValue?, for key: RowKey, in table: Table.ID) {
         state.withLock { state in
             state.misses += 1
-            guard state.has(table), Self.fits(value) else { return }
+            guard state.has(table), fits(value, in: state) else { return }
             state.add(Row(table: table.number, key: key, value: value), as: Self.hash(key, table), within: share)
         }
     }
@@ -93,21 +94,24 @@ final class RowCache: Sendable {
             guard state.removeOld(hash) != nil || state.young[hash] != nil else { return }
             // No table has the number 0.
             let row =
-                Self.fits(value)
+                fits(value, in: state)
                 ? Row(table: table.number, key: key, value: value) : Row(table: 0, key: key, value: nil)
             state.add(row, as: hash, within: share)
         }
     }
 
-    private static func fits(_ value: RowValue?) -> Bool { bytes(of: value) != nil }
+    private func fits(_ value: RowValue?, in state: State) -> Bool {
+        if case .unstorable = value { return false }
+        guard case let bytes = Self.bytes(of: value), bytes > Self.encodedBytesMax else { return true }
+        guard case .unencoded = value else { return false }
+        return bytes <= share.limit(using: state.bytes.young + state.bytes.old) / Self.rowsMin
+    }
 
-    /// Returns nil for a value that is not cached.
-    private static func bytes(of value: RowValue?) -> Int? {
+    private static func bytes(of value: RowValue?) -> Int {
         switch value {
-        case nil: 0
-        case .encoded(let bytes) where bytes.count <= encodedBytesMax: bytes.count
-        case .unencoded(let row) where row.byteCount <= unencodedBytesMax: row.byteCount
-        default: nil
+        case .encoded(let bytes): bytes.count
+        case .unencoded(let row): row.byteCount
+        case .unstorable, nil: 0
         }
     }
 }

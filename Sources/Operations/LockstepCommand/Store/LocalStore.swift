@@ -11,19 +11,18 @@ struct LocalStore {
         /// The time at which the node is started; nil while it runs, and after an error that a restart would not fix.
         var start: ContinuousClock.Instant? = .now
         var wasReady = false
-        /// True if the node was started again after a failure of its storage, and has not become ready since.
-        var isRefilling = false
-        /// The exit code of an error that a restart would not fix.
-        var failure: ProgramExit?
+        /// The number of times that the node's storage has failed since the node was last ready.
+        var storageFailures = 0
     }
 
     /// The words by which a node says that its port is open.
     static let readyText = "accepts Redis clients at"
 
-    /// `EX_IOERR` of `sysexits.h`. After damage, the next start lets the other nodes refill the directory.
+    /// `EX_IOERR` and `EX_TEMPFAIL` of `sysexits.h`.
     private static let storageFailure: Int32 = 74
-    /// `EX_TEMPFAIL`, an error that may pass.
     private static let temporaryFailure: Int32 = 75
+    /// The longest pause before a node is started again. The pause grows while its storage keeps failing.
+    private static let pauseSecondsMax = 30
 
     private let command: StoreCommand
     private let count: Int
@@ -61,9 +60,12 @@ struct LocalStore {
         var children = Array(repeating: Child(), count: count)
         while children.contains(where: { $0.process != nil || $0.start != nil }) {
             for index in children.indices { try tend(&children[index], index) }
+            // A second start repairs damage. A store that has served keeps trying, because a full disk may get room again.
+            let lacksQuorum = 2 * children.count { $0.storageFailures > 1 } >= count
+            if lacksQuorum, !children.contains(where: \.wasReady) { throw ProgramExit(code: Self.storageFailure) }
             try await Task.sleep(for: .milliseconds(20))
         }
-        throw children.compactMap(\.failure).first ?? ProgramExit.failure
+        throw ProgramExit.failure
     }
 
     /// Lets the nodes that have no data wait for a node whose directory was restored or promoted.
@@ -87,22 +89,22 @@ struct LocalStore {
         for line in child.process?.newLines() ?? [] {
             if line.contains(Self.readyText) {
                 child.wasReady = true
-                child.isRefilling = false
+                child.storageFailures = 0
             }
             Terminal.writeLine(line)
         }
         guard let status else { return }
         child.process = nil
-        if status == .code(Self.storageFailure), !child.isRefilling {
-            child.isRefilling = true
+        if status == .code(Self.storageFailure) {
+            child.storageFailures += 1
         } else if case .code(let code) = status, code != 0, code != Self.temporaryFailure {
-            // A wrong option or a busy port ends the command. The other nodes can serve without one node's directory.
-            guard child.wasReady || code == Self.storageFailure else { throw ProgramExit(code: code) }
-            child.failure = ProgramExit(code: code)
+            guard child.wasReady else { throw ProgramExit(code: code) }
             return Terminal.writeLine("\(Self.name(ofNode: index)) has ended with an error, and is not started again.")
         }
-        Terminal.writeLine("\(Self.name(ofNode: index)) has ended, and starts again in a second.")
-        child.start = .now + .seconds(1)
+        let seconds = min(max(child.storageFailures, 1), Self.pauseSecondsMax)
+        let pause = seconds == 1 ? "a second" : "\(seconds) seconds"
+        Terminal.writeLine("\(Self.name(ofNode: index)) has ended, and starts again in \(pause).")
+        child.start = .now + .seconds(seconds)
     }
 
     private func start(_ index: Int) throws -> ChildProcess {

@@ -21,8 +21,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     private var blocks = Blocks()
     /// The open files by their handles, which the clients choose at random.
     private var openFiles = ReplicatedMap<UInt64, OpenFile>()
-    /// The handles through which mounts cache each such file, by its inode number.
-    private var protectors = ReplicatedMap<UInt64, [UInt64]>()
+    /// The readers of each file that has any, by its inode number.
+    private var readers = ReplicatedMap<UInt64, ReaderCounts>()
     /// The locks of each file that has any, by its inode number.
     private var locks = ReplicatedMap<UInt64, [FileLock]>()
     /// The charge of each orphan, which is a file that has no name and is not open. The key is the time at which the file has become
@@ -329,7 +329,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         guard offset <= Self.sizeMax - bytes.count else { throw FileError(.tooLarge, location.path) }
         guard inode.orphanedAt == nil else { throw FileError(.stale, location.path) }
         guard !bytes.isEmpty else { return offset }
-        try checkChange(of: inode, from: offset, at: location)
+        try checkUncached(inode, at: location)
         let growth = blocks.growth(byWriting: offset..<offset + bytes.count, of: inode.content)
         try reserve(growth, for: location)
         blocks.write(bytes, at: offset, of: inode.content)
@@ -354,7 +354,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             inode = try file(at: location, handle: handle)
             guard size >= 0 else { throw FileError(.invalid, location.path) }
             guard size <= Self.sizeMax else { throw FileError(.tooLarge, location.path) }
-            try checkChange(of: inode, from: size, at: location)
+            try checkUncached(inode, at: location)
             resize(&inode, to: size)
         } else {
             inode = try find(location, follows: follows).existing()
@@ -371,9 +371,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         return inode.attributes
     }
 
-    /// Throws if a change from an offset on would replace bytes that a mount caches.
-    private func checkChange(of inode: Inode, from offset: Int, at location: Location) throws(FileError) {
-        if offset < inode.attributes.size, protectors[inode.id] != nil { throw FileError(.busy, location.path) }
+    private func checkUncached(_ inode: Inode, at location: Location) throws(FileError) {
+        if let counts = readers[inode.id], counts.cached > 0 { throw FileError(.busy, location.path) }
     }
 
     /// Cuts or extends the content of a file. The caller must save the inode.
@@ -398,7 +397,30 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     {
         if truncates { try leases.admitChange(at: context.now) }
         let session = try session(opening: handle)
-        return try open(file(at: location, handle: nil), as: handle, for: user, in: session, truncates: truncates)
+        let inode = try file(at: location, handle: nil)
+        try checkUncached(inode, at: location)
+        return open(inode, as: handle, for: user, in: session, truncates: truncates)
+    }
+
+    /// Opens a file for reading only. Handles that cache a file and handles that may write it exclude each other: the later call throws `busy`.
+    package distributed func openForReading(
+        _ location: Location, as handle: UInt64, for user: UInt32, _ access: ReadAccess
+    ) throws -> FileAttributes {
+        let session = try session(opening: handle)
+        let inode = try file(at: location, handle: nil)
+        let hasWriters = inode.openCount > readers[inode.id, default: ReaderCounts()].all
+        if access == .cached, hasWriters { throw FileError(.busy, location.path) }
+        let attributes = open(inode, as: handle, for: user, in: session, truncates: false)
+        openFiles[handle]?.reading = access
+        countReaders(1, of: inode.id, access)
+        return attributes
+    }
+
+    private func countReaders(_ growth: Int, of file: UInt64, _ access: ReadAccess) {
+        var counts = readers[file] ?? ReaderCounts()
+        counts.all += growth
+        if access == .cached { counts.cached += growth }
+        readers[file] = counts.all > 0 ? counts : nil
     }
 
     /// Creates a file and opens it. Unless `isExclusive`, a file that another mount has just created is opened instead.
@@ -416,14 +438,15 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             let mode = FileAttributes.Kind.file.rawValue | (new.mode & ModeBits.permissions)
             let id = make(NewFile(mode: mode, user: new.user, group: new.group), at: name, content: Blob()).id
             let created = try file(at: Location(id), handle: nil)
-            return try open(created, as: handle, for: new.user, in: session, truncates: false)
+            return open(created, as: handle, for: new.user, in: session, truncates: false)
         }
         // The kernel checks no permissions of a file that it believes to have created. After this error it looks the name up again.
         let isOwner = new.user == present.attributes.user
         let ownerMayReadAndWrite = present.attributes.mode & ModeBits.ownerReadWrite == ModeBits.ownerReadWrite
         let isAllowed = new.user == Self.rootUser || (isOwner && ownerMayReadAndWrite)
         guard present.attributes.kind == .file, isAllowed else { throw FileError(.stale, location.path) }
-        return try open(present, as: handle, for: new.user, in: session, truncates: truncates)
+        try checkUncached(present, at: location)
+        return open(present, as: handle, for: new.user, in: session, truncates: truncates)
     }
 
     /// Returns the session of the calling client. Throws if that client cannot open a file with a handle.
@@ -434,13 +457,10 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     }
 
     private func open(_ inode: Inode, as handle: UInt64, for user: UInt32, in session: SessionKey, truncates: Bool)
-        throws(FileError) -> FileAttributes
+        -> FileAttributes
     {
         var inode = inode
-        if truncates {
-            try checkChange(of: inode, from: 0, at: Location(inode.id))
-            resize(&inode, to: 0)
-        }
+        if truncates { resize(&inode, to: 0) }
         if truncates, user != Self.rootUser { inode.dropPrivileges() }
         inode.openCount += 1
         openFiles[handle] = OpenFile(file: inode.id, user: user, session: session)
@@ -448,18 +468,12 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         return inode.attributes
     }
 
-    /// Keeps the bytes of an open file from changing until the handle is closed, and returns the file's attributes. The file may still grow.
-    package distributed func protect(_ handle: UInt64) throws -> FileAttributes {
-        guard let file = openFiles[handle]?.file, let inode = inodes[file] else { throw FileError(.stale) }
-        if protectors[file]?.contains(handle) != true { protectors[file, default: []].append(handle) }
-        return inode.attributes
-    }
-
     /// Closes a file if it is open, and releases the locks that were taken through it.
     package distributed func close(_ handle: UInt64) {
-        guard let file = openFiles.removeValue(forKey: handle)?.file else { return }
+        guard let open = openFiles.removeValue(forKey: handle) else { return }
+        let file = open.file
+        if let access = open.reading { countReaders(-1, of: file, access) }
         if let held = locks[file] { setLocks(held.filter { $0.handle != handle }, of: file) }
-        if let others = protectors[file]?.filter({ $0 != handle }) { protectors[file] = others.isEmpty ? nil : others }
         change(file) { $0.openCount -= 1 }
     }
 

@@ -1,7 +1,7 @@
 import LockstepShards
 
 extension Keyspace {
-    /// The most keys of a slot in which a random key is found by its index.
+    /// The most keys that the choice of a random key passes.
     private static let walkedKeysMax = 64
 
     /// Visits the entries that have not expired, from a position up to the first slot that is not local.
@@ -24,18 +24,21 @@ extension Keyspace {
         return slots.upperBound < KeyPosition.slotCount ? KeyPosition(firstIn: slots.upperBound) : nil
     }
 
-    /// Returns the first live key from a position in the slot that has an index. It goes round within that slot, and then within `slots`.
+    /// Returns a random live key, usually of the slot that has an index.
     ///
     /// On disk, an index can only be found by a walk from the start of its slot, and one hash tag may put all keys into that slot.
     func liveKey(near index: ReplicatedIndex, in slots: Range<Int>, random: (Int) -> Int) -> ByteString? {
         let slot = slots.partitionPoint { indices(in: $0..<$0 + 1).upperBound > index }
         let positions = KeyPosition.rawValues(in: slot)
         let inSlot = indices(in: slot..<slot + 1)
-        // The gaps between positions differ, so an index is fairer wherever the walk is short.
         guard inSlot.count > Self.walkedKeysMax else { return liveKey(from: index, in: slots) }
         let start = KeyPosition(rawValue: positions.lowerBound + UInt64(random(positions.count)))
-        let rest = entries.entries(from: start).lazy.prefix { $0.key.keyPosition.slot == slot }
-        return rest.first { isLive($0.value) }?.key ?? liveKey(from: inSlot.lowerBound, in: slots)
+        let round = [start, KeyPosition(firstIn: slot)].lazy.flatMap { [entries] in
+            entries.entries(from: $0).lazy.prefix { $0.key.keyPosition.slot == slot }
+        }
+        // The gaps between positions differ. Some further steps make the chances nearly equal.
+        return round.dropFirst(random(Self.walkedKeysMax)).first { isLive($0.value) }?.key
+            ?? liveKey(from: inSlot.lowerBound, in: slots)
     }
 
     /// Returns the first live key from an index on. It goes round within some slots.

@@ -11,6 +11,7 @@ final class Keyspace {
         var history = KeyedMap<Key, ReplicatedArray<Revision>>()
         /// For each key of which anything expires, the first such time.
         var agenda = KeyedMap<Key, Int>()
+        var cleanup: AgendaCleanup?
         /// The last version that the shard has assigned.
         var lastVersion: Int64 = 0
     }
@@ -20,8 +21,6 @@ final class Keyspace {
         var changes: [KeyChange] = []
         /// The changed keys for which clients wait.
         var awaited: [Key] = []
-        /// The flushed databases whose keys are still on the agenda.
-        var untidyDatabases: [Int] = []
     }
 
     /// The error of a query that would have to change the state. The caller repeats the query as an update.
@@ -233,18 +232,15 @@ final class Keyspace {
     func removeAll(of databases: [Int], in slots: Range<Int>, level: Int) throws {
         let filled = databases.filter { !state.databases[$0].isEmpty }
         guard !filled.isEmpty else { return }
-        let count = filled.reduce(0) { $0 + state.databases[$1].count }
-        let hasOtherKeys = state.databases.count { !$0.isEmpty } > filled.count
-        let isAgendaLong = level >= 4 && hasOtherKeys && state.agenda.count > DueKeys.sampleCount
-        let areKeysFew = isAgendaLong && count <= DueKeys.sampleCount
-        guard slots.count == KeyPosition.slotCount, settings.retention == 0, !areKeysFew else {
+        guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
             for database in filled {
                 try inDatabase(database) { for (key, _) in entries(at: indices(in: slots)) { try remove(key) } }
             }
             return
         }
         for database in filled { try inDatabase(database, clear) }
-        if isAgendaLong { consequences.untidyDatabases += filled } else { clearAgenda(of: filled) }
+        let takesLong = state.agenda.count > DueKeys.sampleCount && !state.databases.allSatisfy(\.isEmpty)
+        if takesLong, level >= 4 { planAgendaCleanup(of: filled) } else { clearAgenda(of: filled) }
     }
 
     /// Empties the database. Only the keys that a client watches, or that a subscription covers, are removed one by one.
@@ -271,15 +267,6 @@ final class Keyspace {
         for (key, due) in others where !databases.contains(key.database) { state.agenda[key] = due }
         for (key, _) in state.marks { schedule(key) }
         for (key, _) in state.history { schedule(key) }
-    }
-
-    /// Corrects the agenda for the keys of some databases, among some thousand keys. Returns the next position; nil at the end.
-    func tidyAgenda(of databases: [Int], from start: KeyPosition, _ local: LocalKeys) -> KeyPosition? {
-        let rest = state.agenda.entries(from: start).lazy.map { (digest: $0.key.keyPosition.rawValue, element: $0.key) }
-        let next = ScanCursor.walk(rest, while: { $0 < DueKeys.sampleCount }) { key in
-            if databases.contains(key.database), local.contains(key.keyPosition) { schedule(key) }
-        }
-        return next.map(KeyPosition.init(rawValue:))
     }
 
     /// Empties a map, and frees the entries of a large map on another thread.
@@ -350,7 +337,7 @@ final class Keyspace {
     }
 
     /// Puts a key on the agenda for the first time at which anything of it expires, or takes the key off the agenda.
-    private func schedule(_ key: Key) {
+    func schedule(_ key: Key) {
         let markDue = state.marks.isEmpty ? nil : state.marks[key]?.deadline
         let due = min(
             state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)

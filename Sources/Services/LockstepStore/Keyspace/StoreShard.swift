@@ -4,7 +4,7 @@
 ///
 /// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
 /// From level 3 on, most requests of several shards leave their values in place.
-/// From level 4 on, `RANDOMKEY` picks by position, and `FLUSHDB` leaves a long agenda to timers.
+/// From level 4 on, `RANDOMKEY` picks by position in a large slot, and `FLUSHDB` leaves a long agenda to the sweeps.
 @Replicated(level: 4)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
@@ -29,6 +29,7 @@ distributed actor StoreShard: ResultAware {
     private var agenda = KeyedMap<Key, Int>()
     private var backlogs = KeyedMap<Key, Backlog>()
     @PerShard private var lastVersion: Int64 = 0
+    @PerShard private var cleanup: AgendaCleanup? = nil
     @PerShard private var settings: Settings? = nil
     @PerShard private var scripts = ReplicatedMap<ByteString, StoredScript>()
     /// The key of each change that this shard has sent to a subscription, and that has not arrived yet.
@@ -187,32 +188,18 @@ distributed actor StoreShard: ResultAware {
         }
         return DueKeys(
             keys: keys.map(\.key) + stuck.map(\.key) + Array(uncountedArrivals.prefix(1)),
-            next: ranks.upperBound - keys.count, total: agenda.count)
+            next: ranks.upperBound - keys.count, total: agenda.count, needsCleanup: cleanup != nil)
     }
 
     distributed func sweep(_ due: [Key]) throws {
         for key in exchange(&uncountedArrivals, with: []) { countArrival(of: key) }
         try withKeyspace(nil) { keys, local in
+            keys.continueAgendaCleanup(local)
             for key in due where local.contains(key.keyPosition) {
                 try keys.sweep(key)
                 sendBacklog(of: key, from: local.shardIndex)
             }
         }
-    }
-
-    /// Takes the keys of flushed databases off a part of the agenda, and sets a timer for the next part.
-    @Since(4)
-    distributed func tidyAgenda(of databases: [Int], from start: KeyPosition) throws {
-        try withKeyspace(nil) { keys, local in
-            if let next = keys.tidyAgenda(of: databases, from: start, local) {
-                scheduleTidying(of: databases, from: next)
-            }
-        }
-    }
-
-    private func scheduleTidying(of databases: [Int], from start: KeyPosition) {
-        // Without room for a timer, a sweep removes each of those keys when its time comes.
-        _ = try? checkingLimits { after(.zero).tidyAgenda(of: databases, from: start) }
     }
 
     // MARK: - Lending the state
@@ -242,11 +229,7 @@ distributed actor StoreShard: ResultAware {
                     }
                 }
                 exchangeState(with: &keys.state)
-                let consequences = exchange(&keys.consequences, with: .init())
-                if !consequences.untidyDatabases.isEmpty {
-                    scheduleTidying(of: consequences.untidyDatabases, from: KeyPosition(firstIn: 0))
-                }
-                let changes = consequences.changes
+                let changes = exchange(&keys.consequences, with: .init()).changes
                 if !changes.isEmpty, canReturnBorrowedEntries() {
                     for change in changes { send(change, from: local.shardIndex) }
                 }
@@ -275,6 +258,7 @@ distributed actor StoreShard: ResultAware {
         swap(&marks, &state.marks)
         swap(&history, &state.history)
         swap(&agenda, &state.agenda)
+        swap(&cleanup, &state.cleanup)
         swap(&lastVersion, &state.lastVersion)
         swap(&scripts, &interpreter.scripts)
     }
@@ -494,4 +478,6 @@ struct DueKeys: Codable, Sendable {
     let next: Int
     /// The length of the agenda.
     let total: Int
+    /// True if a sweep has work even without due keys; nil from an earlier release.
+    let needsCleanup: Bool?
 }

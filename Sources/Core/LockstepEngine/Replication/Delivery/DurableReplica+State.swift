@@ -44,6 +44,7 @@ extension DurableReplica {
                 try loader.session.wait {
                     $0.isDamaged = false
                     $0.receivedFiles = nil
+                    $0.damagedFiles = nil
                 }
                 let reader = log.sharingReader
                 try loader.onPoller { replica, done in

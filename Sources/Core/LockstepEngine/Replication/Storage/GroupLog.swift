@@ -161,7 +161,12 @@ package final class GroupLog: Sendable {
             return state.intact
         }
         if let intact {
-            node.apply((group.name, { $0.shorten(to: intact.history) })) { _ in self.state.withLock { $0.intact = nil }
+            node.apply(
+                (
+                    group.name,
+                    { [disk = node.store.disk] in $0.shorten(to: intact.history, freeBytes: disk.space?.freeBytes) }
+                )
+            ) { _ in self.state.withLock { $0.intact = nil }
             }
         }
         return session
@@ -214,6 +219,7 @@ package final class GroupLog: Sendable {
             stored.vote.merge(vote)
             if isHolder {
                 history.isDamaged = false
+                history.damagedFiles = nil
                 stored.noteRelease(schema, build: build)
             }
             history.stored = stored
@@ -391,9 +397,13 @@ package final class GroupLog: Sendable {
 }
 
 extension GroupHistory {
-    fileprivate mutating func shorten(to intact: GroupHistory) {
+    fileprivate mutating func shorten(to intact: GroupHistory, freeBytes: Int?) {
+        let files = snapshots.last?.databaseFiles ?? []
         let metadata = metadata
         self = intact
         self.metadata = metadata
+        // The other members may turn out to be damaged too. The replacement and its reserve must fit beside these files.
+        let hasRoom = freeBytes.map { $0 > 3 * files.bytes } ?? true
+        if isDamaged, !files.isEmpty, hasRoom { damagedFiles = files }
     }
 }

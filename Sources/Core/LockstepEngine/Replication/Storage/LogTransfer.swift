@@ -9,11 +9,11 @@ private enum LogTransfer: Codable {
     /// A snapshot, which shares its first layers with the snapshot before it. Its other layers follow.
     case snapshot(LogPosition, sharedLayers: Int, isLast: Bool)
     /// A database file, whose pieces follow as frames. These files come before the layers.
-    case databaseFile(name: String)
+    case databaseFile(name: String, identity: UInt64?)
     /// A database file that the snapshot before has too.
     case sharedDatabaseFile(name: String)
     /// A database file that the receiver has from an earlier transfer.
-    case receivedDatabaseFile(fingerprint: UInt64)
+    case receivedDatabaseFile(identity: UInt64)
     /// A layer, whose frames follow.
     case layer
     case frame(bytes: Int)
@@ -36,7 +36,7 @@ private struct LogSender: Codable {
     let outline: LogOutline
     /// The verdict that the sender's snapshots agree with.
     let verdict: VerdictID?
-    /// The fingerprints of the receiver's files that this transfer leaves out.
+    /// The identities of the receiver's files that this transfer leaves out.
     let reusedFiles: Set<UInt64>?
 }
 
@@ -53,7 +53,7 @@ extension GroupLog {
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
-            receivedFiles: ReceivedFiles.fingerprints(in: history))
+            receivedFiles: ReceivedFiles.identities(in: history))
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -119,7 +119,7 @@ extension GroupLog {
         }
         let start = isEnough ? min(common, end.index) : last.position.index
         let reused = Set(snapshots.flatMap(\.databaseFiles)).filter {
-            request.receivedFiles?.contains($0.fingerprint) == true
+            $0.isAmong(request.receivedFiles)
         }
         let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0]) - reused.bytes
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
@@ -127,7 +127,7 @@ extension GroupLog {
             try $0.write(
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
-                    reusedFiles: Set(reused.map(\.fingerprint))))
+                    reusedFiles: Set(reused.compactMap(\.identity))))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
@@ -289,12 +289,12 @@ extension LogSession {
                 guard let file = shared[name]?.first else { throw Self.outOfPlace }
                 files.append(file)
                 part = try chunks.read { try $0.read() }
-            case .receivedDatabaseFile(let fingerprint):
-                guard let file = received[fingerprint] else { throw Self.outOfPlace }
+            case .receivedDatabaseFile(let identity):
+                guard let file = received[identity] else { throw Self.outOfPlace }
                 files.append(file)
                 part = try chunks.read { try $0.read() }
-            case .databaseFile(let name):
-                let writer = try DatabaseFile.Writer(named: name, in: log.node.store)
+            case .databaseFile(let name, let identity):
+                let writer = try DatabaseFile.Writer(named: name, identity: identity, in: log.node.store)
                 part = try chunks.readFrames(writer.append)
                 try writer.finish()
                 writers.append(writer)
@@ -331,11 +331,11 @@ extension StateChunkWriter {
                 try write(.sharedDatabaseFile(name: file.name))
                 continue
             }
-            guard !reused.contains(file) else {
-                try write(.receivedDatabaseFile(fingerprint: file.fingerprint))
+            if reused.contains(file), let identity = file.identity {
+                try write(.receivedDatabaseFile(identity: identity))
                 continue
             }
-            try write(.databaseFile(name: file.name))
+            try write(.databaseFile(name: file.name, identity: file.identity))
             var pieces = try reader.open(file)
             while let piece = try pieces.next() { try write(.frame(bytes: piece.count), piece) }
         }

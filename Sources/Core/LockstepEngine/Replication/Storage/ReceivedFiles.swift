@@ -8,13 +8,13 @@ struct ReceivedFiles {
     private static let stepBytes = 32 << 20
 
     private let session: LogSession
-    private let reused: [UInt64: DatabaseFile]
+    private let reused: [UInt64?: DatabaseFile]
     private var unrecorded: [DatabaseFile] = []
 
-    /// Returns the fingerprints of the largest files that earlier transfers may have left, whether they have ended or not.
-    static func fingerprints(in history: GroupHistory) -> Set<UInt64> {
+    /// Returns the identities of the largest files that earlier transfers may have left, whether they have ended or not.
+    static func identities(in history: GroupHistory) -> Set<UInt64> {
         let files = rowFiles(of: history) + (history.receivedFiles ?? [])
-        return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).map(\.fingerprint))
+        return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).compactMap(\.identity))
     }
 
     /// Returns the files that a replica would load. They need no further check: the database and the scrub notice their damage, and
@@ -31,15 +31,15 @@ struct ReceivedFiles {
         let reader = session.log.reader
         // A file that cannot be read is sent again.
         let intact = (reader.history.receivedFiles ?? []).filter {
-            wanted.contains($0.fingerprint) && (try? reader.verify($0)) != nil
+            $0.isAmong(wanted) && (try? reader.verify($0)) != nil
         }
-        let own = Self.rowFiles(of: reader.history).filter { wanted.contains($0.fingerprint) }
-        reused = Dictionary((intact + own).map { ($0.fingerprint, $0) }) { first, _ in first }
+        let own = Self.rowFiles(of: reader.history).filter { $0.isAmong(wanted) }
+        reused = Dictionary((intact + own).map { ($0.identity, $0) }) { first, _ in first }
         if reader.history.receivedFiles != nil { try session.wait { $0.receivedFiles = intact } }
         guard reused.count == wanted.count else { throw StateInterruption.isNotReady }
     }
 
-    subscript(fingerprint: UInt64) -> DatabaseFile? { reused[fingerprint] }
+    subscript(identity: UInt64) -> DatabaseFile? { reused[identity] }
 
     /// Adds a finished file, whose writer must outlive this value. It blocks.
     mutating func add(_ file: DatabaseFile) throws {
@@ -53,6 +53,5 @@ struct ReceivedFiles {
 }
 
 extension DatabaseFile {
-    /// The short form of ``contentID`` in a request.
-    var fingerprint: UInt64 { StableHash.of(contentID) }
+    func isAmong(_ identities: Set<UInt64>?) -> Bool { identity.flatMap { identities?.contains($0) } == true }
 }

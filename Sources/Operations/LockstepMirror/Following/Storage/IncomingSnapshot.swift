@@ -15,7 +15,7 @@ final class IncomingSnapshot {
 
     private func beginFile() throws {
         if let next = progress.snapshot.databaseFiles.dropFirst(databaseFiles.count).first {
-            databaseFiles.append(try DatabaseFile.Writer(named: next.name, in: store))
+            databaseFiles.append(try DatabaseFile.Writer(named: next.name, identity: next.identity, in: store))
         } else {
             layers.append(
                 try store.makeSnapshot(at: progress.snapshot.position, over: layers.last?.snapshot.layers ?? []))
