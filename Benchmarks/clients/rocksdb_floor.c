@@ -4,6 +4,7 @@
 #include <rocksdb/c.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 enum { KEYS = 50000, BATCHES = 1000, BATCH_KEYS = 500, SMALL_BYTES = 130, LARGE_VALUES = 300, LARGE_BYTES = 1000000 };
@@ -16,6 +17,19 @@ static void check(void) {
     fprintf(stderr, "%s\n", error);
     exit(1);
 }
+
+// As in Lockstep, this function replaces RocksDB's CRC32C by the processor's instruction.
+#ifdef __x86_64__
+__attribute__((target("sse4.2"))) uint32_t _ZN7rocksdb6crc32c6ExtendEjPKcm(uint32_t crc, const char *next, size_t count) {
+    crc = ~crc;
+    for (uint64_t word; count >= 8; count -= 8, next += 8) {
+        memcpy(&word, next, 8);
+        crc = __builtin_ia32_crc32di(crc, word);
+    }
+    while (count--) crc = __builtin_ia32_crc32qi(crc, *next++);
+    return ~crc;
+}
+#endif
 
 static double nanoseconds(void) { return 1e9 * clock() / CLOCKS_PER_SEC; }
 

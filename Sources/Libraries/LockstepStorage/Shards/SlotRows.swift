@@ -31,8 +31,6 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     }
 
     private var map = Property()
-    /// Saves each write a look at the residents, which is slow in generic code.
-    private var hasResidents = false
     private let isSized = Value.self is any RowSized.Type
 
     var count: Int { map.box.rows.withLock { $0.counts?.total ?? 0 } }
@@ -102,11 +100,10 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
             return stored?.row
         }
         if let value, let row = Self.unencoded(value) {
-            if hasResidents { map.residents[key] = nil }
+            if map.residents.endIndex.rank > 0 { map.residents[key] = nil }
             return row
         }
         map.residents[key] = value
-        hasResidents = !map.residents.isEmpty
         return value == nil ? nil : .encoded([])
     }
 
@@ -179,7 +176,6 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
             }
         }
         if isPresent { self = new }
-        hasResidents = !map.residents.isEmpty
         reader.finish(&map.box)
     }
 }

@@ -44,8 +44,8 @@ extension Keyspace {
     /// Returns the first live key from an index on. It goes round within some slots.
     func liveKey(from index: ReplicatedIndex, in slots: Range<Int>) -> ByteString? {
         let all = indices(in: slots)
-        return [index..<all.upperBound, all.lowerBound..<index].lazy.flatMap(entries(at:)).first { isLive($0.value) }?
-            .key
+        let round = [index..<all.upperBound, all.lowerBound..<index].lazy.flatMap(entries(at:))
+        return round.first { isLive($0.value) }?.key
     }
 
     /// Returns false for an entry whose deadline has passed, and that no update has removed yet.

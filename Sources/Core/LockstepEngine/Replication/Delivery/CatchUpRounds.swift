@@ -32,8 +32,8 @@ struct CatchUpRounds {
     /// False while the senders have to wait for the progress of the round.
     var takesMessage: Bool {
         guard isPaced, let continued else { return true }
-        return arrivedBytes <= bufferSizes.lowerBound / 8 + continued.roundWork.load(ordering: .relaxed)
-            / Self.workPerPacedByte
+        let earnedBytes = continued.roundWork.load(ordering: .relaxed) / Self.workPerPacedByte
+        return arrivedBytes <= bufferSizes.lowerBound / 8 + earnedBytes
     }
 
     mutating func noteMessage(bytes: Int) { arrivedBytes += bytes }

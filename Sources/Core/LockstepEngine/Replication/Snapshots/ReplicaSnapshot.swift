@@ -20,7 +20,7 @@ package struct LogRequest: Codable, Sendable {
     var isLoaded: Bool?
     /// True for a shard that could not load a snapshot with rows on disk.
     var keepsKeysInMemory: Bool?
-    /// The identities of the database files that an interrupted transfer has left with the member.
+    /// The identities of the database files that earlier transfers have left with the member.
     var receivedFiles: Set<UInt64>?
 }
 

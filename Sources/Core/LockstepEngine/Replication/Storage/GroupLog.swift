@@ -161,13 +161,10 @@ package final class GroupLog: Sendable {
             return state.intact
         }
         if let intact {
-            node.apply(
-                (
-                    group.name,
-                    { [disk = node.store.disk] in $0.shorten(to: intact.history, freeBytes: disk.space?.freeBytes) }
-                )
-            ) { _ in self.state.withLock { $0.intact = nil }
+            let shorten: @Sendable (inout GroupHistory) -> Void = { [disk = node.store.disk] in
+                $0.shorten(to: intact.history, freeBytes: disk.space?.freeBytes)
             }
+            node.apply((group.name, shorten)) { _ in self.state.withLock { $0.intact = nil } }
         }
         return session
     }
