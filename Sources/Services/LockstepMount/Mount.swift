@@ -343,7 +343,7 @@ package final class Mount: Sendable {
             return (attributes, wantsCache)
         } catch let error as FileError where error.code == .busy {
             return (try await tree.openForReading(location, as: handle, for: user, .direct), false)
-        } catch let error as LockstepError where error.code == .methodUnavailable {
+        } catch let error as LockstepError where [.methodUnavailable, .schemaMismatch].contains(error.code) {
             return (try await tree.open(location, as: handle, for: user, truncates: false), false)
         }
     }
