@@ -32,6 +32,18 @@ distributed actor Shelf {
         return generations
     }
 
+    /// Renews some rows, a few in each update, through timers or through calls of the own group.
+    distributed func renewLater(_ keys: Range<Int>, size: Int, byTimer: Bool) {
+        let rest = keys.dropFirst(20)
+        _ = renew(Array(keys.lowerBound..<rest.lowerBound), size: size)
+        guard !rest.isEmpty else { return }
+        if byTimer {
+            after(.zero).renewLater(rest, size: size, byTimer: true)
+        } else {
+            call(Shelf.self, "shelf").renewLater(rest, size: size, byTimer: false)
+        }
+    }
+
     distributed func remove(_ keys: Range<Int>) {
         for key in keys { generations -= rows.removeValue(forKey: key)?.generation ?? 0 }
     }

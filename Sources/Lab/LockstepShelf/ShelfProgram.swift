@@ -39,6 +39,8 @@ enum ShelfProgram {
         switch (command, numbers.count) {
         case ("add", 3): try await add(numbers[0]..<numbers[1], size: numbers[2], to: shelf)
         case ("renew", 1...): return try await shelf.renew(Array(numbers[1...]), size: numbers[0])
+        case ("timers", 2), ("calls", 2):
+            try await shelf.renewLater(0..<numbers[0], size: numbers[1], byTimer: command == "timers")
         case ("remove", 2): for page in pages(numbers[0]..<numbers[1], of: pageKeys) { try await shelf.remove(page) }
         case ("check", 1):
             var sum = 0
@@ -53,7 +55,7 @@ enum ShelfProgram {
 
     private struct Usage: Error, CustomStringConvertible {
         let description =
-            "The commands are: add FIRST END SIZE, renew SIZE KEY..., remove FIRST END, check END, snapshot, total."
+            "The commands are: add FIRST END SIZE, renew SIZE KEY..., timers END SIZE, calls END SIZE, remove FIRST END, check END, snapshot, total."
     }
 
     private static func add(_ keys: Range<Int>, size: Int, to shelf: Shelf.Handle) async throws {

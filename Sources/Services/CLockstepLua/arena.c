@@ -23,6 +23,8 @@ lockstep_lua *lockstep_lua_create(size_t limit) {
     return lua;
 }
 
+void lockstep_lua_lower_limit(lockstep_lua *lua, uint32_t limit) { lua->limit = limit; }
+
 void lockstep_lua_destroy(lockstep_lua *lua) { munmap(lua, lua->capacity); }
 
 struct lockstep_bytes lockstep_lua_image(const lockstep_lua *lua) { return (struct lockstep_bytes){lua, lua->used}; }
@@ -43,7 +45,7 @@ static size_t class_of(size_t *size) {
 static void *take(lockstep_lua *lua, size_t size) {
     // Lua fills a new block in one instruction.
     lua->instructions_left -= (int64_t)(size / 16);
-    size_t limit = lua->capacity / 4, room = lua->is_uninterrupted ? lua->capacity : limit;
+    size_t limit = lua->limit ? lua->limit : lua->capacity / 4, room = lua->is_uninterrupted ? 4 * limit : limit;
     if (size > limit) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_MEMORY);
     if (lua->instructions_left < 0) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_INSTRUCTIONS);
     if (size > room || (lua->verdict != LOCKSTEP_LUA_OK && !lua->is_uninterrupted)) return NULL;

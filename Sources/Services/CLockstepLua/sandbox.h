@@ -14,6 +14,8 @@ struct lockstep_lua {
     size_t used;
     // True while no allocation may fail. The last three quarters of the capacity are kept for that time.
     bool is_uninterrupted;
+    // The limit to the memory of the present run; 0 for a quarter of the capacity.
+    uint32_t limit;
     void *free_blocks[128];
     lua_State *state;
     int64_t instructions_left;

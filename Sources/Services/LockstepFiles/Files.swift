@@ -204,7 +204,7 @@ extension Node {
         // At the memory limit, programs must still be able to read files, and to remove or truncate them.
         options.allowedAtMemoryLimit.formUnion([
             "remove", "setAttributes", "open", "openForReading", "close", "lock", "setCapacity", "grantLease",
-            "endLeases",
+            "endLeases", "sweep", "removeBlocks",
         ])
         return Files(try await host(GroupID(name), options: options) { FileTree(actorSystem: $0) })
     }

@@ -41,12 +41,12 @@ package final class Mount: Sendable {
     private static let reportInterval = Duration.seconds(1)
     /// The pause before a call that must not be lost is repeated.
     private static let retryPause = Duration.milliseconds(250)
-    /// The pauses between two queries for a busy lock. They double, and the longest pause is the most that a free lock stays unused.
+    /// The pauses between two queries for a busy lock or file. They double, and the longest pause is the most that a free lock stays unused.
     private static let lockPauses = Duration.milliseconds(1) ... .milliseconds(32)
-    /// The time for which a writer waits for cached readers, or such a reader for writers, and the pauses between its attempts. The kernel
+    /// The time for which a writer waits for cached readers, or such a reader for writers. The kernel
     /// reports the closing of a file only after `close` has returned.
     private static let busyTimeout = Duration.seconds(1)
-    private static let busyPauses = Duration.milliseconds(2) ... .milliseconds(32)
+
     /// The size of the shortest `fuse_dirent`: 24 bytes, and a name that is padded to eight.
     private static let direntBytesMin = 32
 
@@ -178,14 +178,14 @@ package final class Mount: Sendable {
         _ body: nonisolated(nonsending) () async throws -> Value
     ) async throws -> Value {
         var waited = Duration.zero
-        var pause = Self.busyPauses.lowerBound
+        var pause = Self.lockPauses.lowerBound
         while true {
             do {
                 return try await body()
             } catch let error as FileError where error.code == .busy && waited < Self.busyTimeout {
                 try await Task.sleep(for: pause)
                 waited += pause
-                pause = min(pause * 2, Self.busyPauses.upperBound)
+                pause = min(pause * 2, Self.lockPauses.upperBound)
             }
         }
     }
@@ -366,6 +366,7 @@ package final class Mount: Sendable {
     }
 
     /// Opens the handle of a reader again after its session has ended, unless the reader may have lost a lock, or the file has changed.
+    /// A cached reader stays closed while the file has a writer.
     private nonisolated(nonsending) func reopen(_ handle: UInt64) async throws {
         guard let reader = readers.withLock({ $0[handle] }), reader.lockOwners.isEmpty,
             let file = try await tree.attributes(at: Location(reader.file.id)), file.size == reader.file.size,
@@ -373,9 +374,15 @@ package final class Mount: Sendable {
         else { return }
         let generation = tree.generation
         do {
-            _ = try await tree.call {
-                try await openForReading(file.id, as: handle, for: reader.user, wantsCache: reader.isCached, in: $0)
+            _ = try await tree.call { tree in
+                if reader.isCached {
+                    return try await tree.openForReading(Location(file.id), as: handle, for: reader.user, .cached)
+                }
+                return try await openForReading(file.id, as: handle, for: reader.user, wantsCache: false, in: tree)
+                    .attributes
             }
+        } catch let error as FileError where error.code == .busy {
+            return
         } catch let error as FileError where error.code == .invalid {
             // Another request has opened the handle.
         }
@@ -396,6 +403,9 @@ package final class Mount: Sendable {
                 // After an error the pages stay, and the next check tries again.
                 guard let file = try? await tree.attributes(at: Location(reader.file.id)) else { continue }
                 if reader.generation < tree.generation { try? await reopen(handle) }
+                // The pages of a replaced file are its only copy, and no writer can open that file any more.
+                let mayChange = reader.generation < tree.generation && file.linkCount > 0
+                if mayChange { pages.forgetVersion(of: file.id) }
                 await pages.validate(file, asked: asked, in: session)
             }
         }

@@ -34,6 +34,9 @@ final class PageCache: Sendable {
 
     func contains(_ file: UInt64) -> Bool { files.withLock { $0[file] != nil } }
 
+    /// Lets the next ``validate(_:asked:in:)`` drop the pages of a file.
+    func forgetVersion(of file: UInt64) { files.withLock { $0[file] = .some(nil) } }
+
     /// Returns when the kernel has no pages of a file that are older than some attributes.
     ///
     /// - Parameter asked: A time before the attributes were read.

@@ -1,5 +1,6 @@
 """Files that the kernel caches, such as the weights of a model."""
 
+import contextlib
 import errno
 import fcntl
 import mmap
@@ -9,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness.waiting import repeating
+from harness.waiting import repeating, until
 
 
 def mapped(path):
@@ -131,3 +132,24 @@ def test_a_reader_outlives_a_lost_session_unless_it_had_a_lock_or_its_file_has_c
             with pytest.raises(OSError) as refusal:
                 file.read()
             assert refusal.value.errno == errno.ESTALE
+
+
+def test_a_mapping_shows_no_stale_page_of_a_file_whose_writer_came_during_a_lost_session(cluster):
+    cluster = cluster()
+    lost, other = cluster.mount("--session-timeout", "1s"), cluster.mount()
+    (lost / "a.npy").write_bytes(b"old")
+    with mapped(lost / "a.npy") as mapping, open(lost / "lock", "w") as holder, open(cluster.store.path("copy"), "w+b") as copy:
+
+        def contents():
+            with contextlib.suppress(OSError):
+                return os.pread(copy.fileno(), os.pwrite(copy.fileno(), mapping, 0), 0)
+
+        assert contents() == b"old"
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        with cluster.processes[lost].stopped(), open(other / "lock") as waiter:
+            fcntl.flock(waiter, fcntl.LOCK_EX)
+            writer = open(other / "a.npy", "r+b")
+        with writer:
+            until(lambda: contents() is None, "the mapping has no page")
+            writer.write(b"new")
+        assert until(contents, "the mapping is readable") == b"new"

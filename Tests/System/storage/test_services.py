@@ -92,6 +92,23 @@ def test_a_damaged_node_keeps_its_files_until_it_is_refilled():
         until(lambda: not intact.exists(), "the former files are gone")
 
 
+def test_a_transfer_replaces_a_damaged_file_that_the_node_has_from_an_earlier_transfer():
+    with DiskStore() as store:
+        store.write_keys(range(20))
+        call = store.connect(0)
+        call("SAVE")
+        store.kill(2)
+        shutil.rmtree(store.path(2))
+        store.start_all()
+        store.kill(2)
+        with open(max(store.path(2).glob("database-*"), key=os.path.getsize), "r+b") as file:
+            os.pwrite(file.fileno(), b"damage", 5000)
+        for _ in range(4):
+            assert {call("SET", "busy", noise(0, MB)) for _ in range(15)} == {call("SAVE")}
+        store.start_all()
+        store.check_keys(20, node=2)
+
+
 def test_the_sizing_page_has_the_metrics_of_rows_on_disk():
     def names(text):
         return set(re.findall(r"lockstep_storage_\w+", text))

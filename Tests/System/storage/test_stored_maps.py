@@ -134,7 +134,9 @@ def test_a_node_ends_cleanly_while_it_closes_its_database(shelves):
         assert [node.returncode for node in shelves.nodes.values()] == [0, 0, 0]
 
 
-def test_a_promoted_mirror_has_all_rows(shelves, processes, tmp_path):
+@pytest.mark.root
+@pytest.mark.isolated
+def test_a_promoted_mirror_has_all_rows_although_its_disk_was_full(shelves, processes, tmp_path):
     shelves.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3))}
     seeds = ",".join(shelves.addresses.values())
     common = {"LOCKSTEP_CLUSTER": shelves.cluster, "LOCKSTEP_SEEDS": seeds, "LOCKSTEP_SECURITY": "plaintext"}
@@ -143,8 +145,14 @@ def test_a_promoted_mirror_has_all_rows(shelves, processes, tmp_path):
     shelves.ask("a", "add", 0, 2000, ROW)
     for name in NAMES:
         shelves.ask(name, "snapshot")
-    mirror = tmp_path / "mirror"
-    follower = processes.start([LOCKSTEP, "mirror", "run", "--from", seeds, "--to", mirror], common, tmp_path / "mirror.log")
+    mirror = tmp_path / "disk/mirror"
+    command = [LOCKSTEP, "mirror", "run", "--from", seeds, "--to", mirror]
+    run("mount --mkdir -t tmpfs -o size=25m tmpfs", mirror.parent)
+    assert processes.start(command, common, tmp_path / "mirror.log").wait(60) > 0
+    assert "No space left" in (tmp_path / "mirror.log").read_text()
+    run("mount -o remount,size=1g", mirror.parent)
+    follower = processes.start(command, common, tmp_path / "mirror.log")
+    until(lambda: file_bytes(mirror, "database-*") > 2000 * ROW, "the mirror has the rows")
     until(lambda: list(mirror.glob("database-*")) and list(mirror.glob("snapshot-*")), "the mirror has the files")
     shelves.ask("a", "add", 2000, 3000, ROW)
     run_lockstep("mirror promote", mirror, "--name", "a", settings=common)
@@ -171,6 +179,23 @@ def test_short_updates_of_large_rows_are_refused_before_the_disk_is_full(shelves
     assert [node.poll() for node in shelves.nodes.values()] == [None, None, None]
     shelves.restart()
     assert shelves.check(20_000) == first
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+@pytest.mark.parametrize("way", ["timers", "calls"])
+def test_deferred_updates_wait_while_the_disks_are_nearly_full(shelves, way):
+    for name in NAMES:
+        run("mount --mkdir -t tmpfs -o size=250m tmpfs", shelves.data / name)
+    shelves.start()
+    shelves.ask("a", way, 20_000, ROW)
+    until(lambda: "nearly full" in (shelves.logs / "a.log").read_text(), "growth is refused")
+    time.sleep(5)
+    assert shelves.ask("a", "total") < 20_000
+    for name in NAMES:
+        run("mount -o remount,size=2g", shelves.data / name)
+    until(lambda: shelves.ask("a", "total") == 20_000, "the updates go on")
+    assert shelves.check(20_000) == 20_000
 
 
 def renew_until_the_end(shelves, name, keys):

@@ -119,6 +119,26 @@ def test_a_node_with_a_small_disk_returns_although_it_has_missed_more_log_than_f
         assert store.connect(2)("DBSIZE") == 100
 
 
+def test_a_new_node_whose_disk_is_too_small_says_so_and_disturbs_no_writer():
+    with SmallStore([1000] * 3) as store:
+        store.kill(2)
+        run("find", store.path(2), "-mindepth", 1, "-delete")
+        run("mount -o remount,size=80m", store.path(2))
+        client = store.connect(0)
+        assert {client("SET", key, VALUE) for key in range(500)} == {"OK"}
+        store.start(2)
+
+        def is_refused():
+            assert client("SET", "a", 1) == "OK"
+            return "No space left" in store.log(2) or "its disk lacks" in store.log(2)
+
+        until(is_refused, "the node reports its disk")
+        store.kill(2)
+        run("mount -o remount,size=1000m", store.path(2))
+        store.start_all()
+        assert store.connect(2)("DBSIZE") == 501
+
+
 def test_overwriting_a_small_state_never_fills_small_disks():
     with SmallStore([160] * 3) as store:
         client = store.connect(0)

@@ -80,6 +80,17 @@ def test_a_value_whose_copies_do_not_fit_is_refused():
         assert store.peak() < CONTAINER
 
 
+@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+def test_a_script_whose_memory_does_not_fit_is_stopped(command):
+    with LimitedStore() as store:
+        client = store.connect(0)
+        fill(client, 190)
+        script = "local all = {} for n = 1, ARGV[1] do all[n] = redis.call('GET', '0:0') .. n end return #all"
+        assert "MiB of memory" in client(command, script, 0, 22_000)
+        assert client(command, script, 0, 500) == 500
+        assert store.peak() < CONTAINER
+
+
 def test_a_node_that_returns_after_an_exclusion():
     with LimitedStore() as store:
         client = store.connect(0)

@@ -46,7 +46,7 @@ extension WireWritable {
 /// A type that reads itself from one value of the format, without the detour through `Decodable`.
 @_documentation(visibility: internal)
 public protocol WireReadable: Decodable {
-    /// Reads exactly one value.
+    /// Reads exactly one value, and reads it once: a snapshot frees the bytes of a long collection while they are read.
     init(wire reader: inout WireReader) throws
 }
 

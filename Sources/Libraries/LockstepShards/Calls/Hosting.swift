@@ -197,7 +197,9 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             options.poller = common.poller ?? shard % ShardDefaults.pollerPartitions
             options.namesForwardingMembers = true
             options.hasKeysOnDisk = storage != .memory
-            options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
+            options.allowedAtMemoryLimit.formUnion([
+                "lockstep.forget", "lockstep.read", "lockstep.resume", "lockstep.retry", "lockstep.sweep",
+            ])
             return try await hostShard(name.shard(shard), options) { [weak memory] system in
                 try Shard.make(shard, of: name, tuning, storage: storage, in: system, memberMemory: memory, make)
             }.group

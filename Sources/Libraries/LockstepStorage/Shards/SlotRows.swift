@@ -40,11 +40,8 @@ struct SlotRows<Key: ShardKey, Value: Codable & Sendable>: KeyedRows {
     func value(for key: Key, digest: UInt64) -> Value? {
         let rows = map.box.value
         guard rows.hasSlot(of: digest) else { return nil }
-        do {
-            guard let row = try rows.value(for: rowKey(of: key, digest), caching: cachedForm) else { return nil }
-            return try map.decode(row, of: key)
-        } catch {
-            rows.abandon(because: error)
+        return rows.orAbandon {
+            try rows.value(for: rowKey(of: key, digest), caching: cachedForm).flatMap { try map.decode($0, of: key) }
         }
     }
 

@@ -37,6 +37,9 @@ typedef struct lockstep_lua lockstep_lua;
 lockstep_lua *lockstep_lua_create(size_t limit);
 void lockstep_lua_destroy(lockstep_lua *lua);
 
+// Lowers the limit to the memory until the next `lockstep_lua_restore`.
+void lockstep_lua_lower_limit(lockstep_lua *lua, uint32_t limit);
+
 // Begins a new state. The prelude gets a table of helpers, and returns the function that runs a script.
 enum lockstep_lua_result lockstep_lua_begin(lockstep_lua *lua, struct lockstep_bytes prelude, struct lockstep_bytes *output);
 

@@ -233,7 +233,7 @@ final class Interpreter {
 
     /// Runs a command, and throws if the node has no memory for its reply. The reply of a write is never refused, because it may have the only copy of a value.
     private func runWithinMemory(_ command: Command) throws {
-        guard let readBytesMax, !isInScript, command.isPlainRead else { return try command.run(self) }
+        guard let readBytesMax, !isInScript || level >= 5, command.isPlainRead else { return try command.run(self) }
         // The replies of a transaction are sent together.
         reply.limit = min(Reply.bytesMax, readBytesMax + (isNested ? 0 : reply.bytes.count))
         defer { reply.limit = Reply.bytesMax }

@@ -5,7 +5,8 @@
 /// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
 /// From level 3 on, most requests of several shards leave their values in place.
 /// From level 4 on, `RANDOMKEY` picks by position in a large slot, and `FLUSHDB` leaves a long agenda to the sweeps.
-@Replicated(level: 4)
+/// From level 5 on, a script stays within the memory of its client's node.
+@Replicated(level: 5)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()

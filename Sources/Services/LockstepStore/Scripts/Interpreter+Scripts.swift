@@ -120,6 +120,12 @@ extension Interpreter {
         reply.bytes += output
     }
 
+    /// The memory that the client's node can spare for a script; nil without a memory limit. The request has it, so the replicas agree.
+    private var scriptBytesMax: Int? {
+        let leastBytes = 4 << 20
+        return level >= 5 ? readBytesMax.map { $0 * 3 / 2 + leastBytes } : nil
+    }
+
     /// Runs the loaded script. A script that is stopped has changed nothing; a script that raises an error keeps its changes.
     private func run(on input: [UInt8], mayWrite: Bool, _ header: ScriptHeader) throws -> [UInt8] {
         let before = (state: keys.state, consequences: keys.consequences, notices: response.notices)
@@ -132,7 +138,7 @@ extension Interpreter {
             keys.work = work + lua.instructionsUsed
         }
         do {
-            return try lua.run(on: input) { request in
+            return try lua.run(on: input, bytesMax: scriptBytesMax) { request in
                 reply.truncate(to: 0)
                 // As in Redis, a script that has begun to write may finish.
                 let mayGrow =
@@ -146,6 +152,7 @@ extension Interpreter {
             (keys.state, keys.consequences, response.notices) = before
             switch error {
             case let error as LuaSandbox.LimitExceeded:
+                if error.isOfMemory, scriptBytesMax != nil { response.hasLackedMemory = true }
                 throw CommandError.limit(
                     "The script was stopped at its limit of \(error.limit), and has changed nothing.")
             case let error as KeyElsewhere: throw CommandError.notLocal(error.key)

@@ -17,7 +17,10 @@ final class LuaSandbox {
     typealias Host = (Request) throws -> (reply: [UInt8], cost: Int)
 
     /// The error of a script that was stopped at one of its limits.
-    struct LimitExceeded: Error { let limit: String }
+    struct LimitExceeded: Error {
+        let limit: String
+        var isOfMemory = false
+    }
 
     // Replicas must agree on the limits, so they are no settings.
     /// The most instructions of one script: about two seconds, in which its shard runs nothing else.
@@ -34,6 +37,8 @@ final class LuaSandbox {
     /// The instructions that the last run has used.
     private(set) var instructionsUsed = 0
     private let lua: OpaquePointer
+    /// The memory that the running script may take.
+    private var allowedBytes = LuaSandbox.bytesMax
     private var emptyImage: [UInt8] = []
     private var images: [ByteString: [UInt8]] = [:]
     private var host: Host?
@@ -60,7 +65,7 @@ final class LuaSandbox {
 
     private func restore(_ image: [UInt8]) { image.withUnsafeBytes { lockstep_lua_restore(lua, lockstep_bytes($0)) } }
 
-    /// Makes a script the one that ``run(on:host:)`` runs.
+    /// Makes a script the one that ``run(on:bytesMax:host:)`` runs.
     func load(_ source: @autoclosure () -> [UInt8], hash: ByteString) throws {
         if let image = images[hash] { return restore(image) }
         restore(emptyImage)
@@ -75,9 +80,14 @@ final class LuaSandbox {
 
     /// Runs the loaded script, and returns its reply.
     ///
-    /// - Parameter input: The value that the prelude passes to the script, in the Redis protocol.
+    /// - Parameters:
+    ///   - input: The value that the prelude passes to the script, in the Redis protocol.
+    ///   - bytesMax: A lower limit to the memory than the usual one.
     /// - Throws: ``LimitExceeded``, or the error of `host`.
-    func run(on input: [UInt8], host: Host) throws -> [UInt8] {
+    func run(on input: [UInt8], bytesMax: Int? = nil, host: Host) throws -> [UInt8] {
+        allowedBytes = min(bytesMax ?? .max, Self.bytesMax)
+        lockstep_lua_lower_limit(lua, UInt32(allowedBytes))
+        defer { allowedBytes = Self.bytesMax }
         let callbacks = lockstep_lua_host(context: Unmanaged.passUnretained(self).toOpaque()) {
             context, kind, words, count, reply in
             guard let context, let reply else { return -1 }
@@ -135,7 +145,8 @@ final class LuaSandbox {
             case LOCKSTEP_LUA_ERROR:
                 throw CommandError(
                     String(decoding: UnsafeRawBufferPointer(output).prefix(Self.errorBytesMax), as: UTF8.self))
-            case LOCKSTEP_LUA_OUT_OF_MEMORY: throw LimitExceeded(limit: "\(Self.bytesMax >> 20) MiB of memory")
+            case LOCKSTEP_LUA_OUT_OF_MEMORY:
+                throw LimitExceeded(limit: "\(allowedBytes >> 20) MiB of memory", isOfMemory: true)
             default: throw hostError.take() ?? LimitExceeded(limit: "\(Self.instructionsMax) instructions")
             }
         }

@@ -21,6 +21,9 @@ package final class EffectDriver {
     private let retryPause: Int64 = 1_000_000
     /// True if the log has said in this view that timers wait.
     private var hasWarned = false
+    /// The methods that were allowed when timers began to wait for disk space; nil if no timer waits for that.
+    private var methodsAtFullDisk: Set<UInt32>?
+    private static let diskCheckInterval = Duration.milliseconds(100)
 
     package init(
         queue: SendQueue, worker: EffectWorker, tasks: PollerTasks, loggedArguments: LoggedArguments = LoggedArguments()
@@ -44,6 +47,15 @@ package final class EffectDriver {
     func drive(_ effects: inout Effects) -> Int64? {
         guard runsEffects else { return nil }
         if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
+        if methodsAtFullDisk != nil, methodsAtFullDisk != queue.admission.methodsAtFullDisk {
+            methodsAtFullDisk = nil
+            effects.timers.proposeAgain()
+        }
+        let next = driveTimers(&effects)
+        return methodsAtFullDisk == nil ? next : min(next ?? .max, Self.diskCheckInterval.deadline)
+    }
+
+    private func driveTimers(_ effects: inout Effects) -> Int64? {
         guard let due = Self.nextDue(&effects) else { return nil }
         let now = now()
         guard due <= now else { return due }
@@ -119,10 +131,15 @@ package final class EffectDriver {
     /// Proposes a due timer or session expiry; returns false if the ring has no room.
     private func propose(_ message: () throws -> CallArguments) -> Bool {
         do {
-            if try queue.trySend(message(), for: .none) != nil { return true }
+            let message = try message()
+            try queue.checkDiskSpace(for: message)
+            if try queue.trySend(message, for: .none) != nil { return true }
             // The queue learns of free space only when the poller exchanges with it.
             queue.mark()
             return false
+        } catch let error as LockstepError where error.isDiskNearlyFull {
+            methodsAtFullDisk = methodsAtFullDisk ?? queue.admission.methodsAtFullDisk ?? []
+            return true
         } catch {
             // The group has ended here, or a replica cannot run the timer. It is proposed again in the next view.
             if let error = error as? LockstepError, [.methodUnavailable, .decodingFailed].contains(error.code),

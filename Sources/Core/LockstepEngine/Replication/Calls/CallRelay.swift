@@ -77,15 +77,21 @@ enum CallRelay {
         // The runtime's own messages name no type. They carry state that the group has accepted, and must arrive.
         try (type == nil ? ValueLimit.largest : registry.parts.limit).check(call: message.byteCount)
         guard sender.incarnation != registry.view.me.incarnation else {
-            return try await channel(to: target, of: type, in: registry).relay(message, by: deadline)
+            return try await channel(for: message, to: target, of: type, in: registry).relay(message, by: deadline)
         }
         let call = RelayedCall(
             question: registry.calls.nextQuestion(), target: target, type: type, payload: message.bytes)
         return try await registry.calls.make(.init(call, to: sender, deadline: deadline)).get()
     }
 
-    private static func channel(to group: GroupID, of type: String?, in registry: GroupRegistry) throws -> CallChannel {
-        try type.map { try registry.channel(to: group, of: $0) } ?? registry.channel(to: group)
+    /// Returns the channel that takes a message. The runtime's own messages pass even a full disk, because deletions need them.
+    private static func channel(
+        for message: CallArguments, to group: GroupID, of type: String?, in registry: GroupRegistry
+    ) throws -> CallChannel {
+        guard let type else { return try registry.channel(to: group) }
+        let channel = try registry.channel(to: group, of: type)
+        try channel.queue.checkDiskSpace(for: message)
+        return channel
     }
 
     // MARK: - Relaying for other members
@@ -105,7 +111,7 @@ enum CallRelay {
         }
         Task(executorPreference: registry.pollers.executor(of: channel.queue.poller)) {
             do {
-                let channel = try Self.channel(to: call.target, of: call.type, in: registry)
+                let channel = try Self.channel(for: message, to: call.target, of: call.type, in: registry)
                 reply(.answered(.success(try await channel.relay(message, by: channel.deadline))))
             } catch {
                 // Without its cause, whose code would replace that of an unknown outcome.

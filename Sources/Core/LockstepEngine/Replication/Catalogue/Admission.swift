@@ -1,4 +1,4 @@
-/// The reasons for which a node refuses new calls of a group. Timers, effects and sessions go on.
+/// The reasons for which a node refuses new calls of a group. Effects and sessions go on.
 package struct Admission: Sendable {
     package var isLeaving = false
     /// The error while the node is at its memory limit or a disk is nearly full, and the methods that it accepts all the same.
@@ -10,6 +10,9 @@ package struct Admission: Sendable {
 
     /// The error for all new calls while the node is leaving.
     var leaving: LockstepError? { isLeaving ? .isLeaving : nil }
+
+    /// The methods that timers and the calls of other groups may run while a disk is nearly full; nil at other times.
+    var methodsAtFullDisk: Set<UInt32>? { growth.flatMap { $0.refusal.isDiskNearlyFull ? $0.allowed : nil } }
 
     /// Throws if a message is a call that the node refuses.
     func check(_ header: CallHeader, calling method: UInt32) throws(LockstepError) {

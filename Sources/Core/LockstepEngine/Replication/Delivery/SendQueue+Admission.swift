@@ -7,6 +7,18 @@ extension SendQueue {
         state.withLock { change(&$0.unavailableMethods.admission) }
     }
 
+    var admission: Admission { state.withLock { $0.unavailableMethods.admission } }
+
+    /// Throws if a timer, or the calls of another group, have to wait until the disks have room.
+    func checkDiskSpace(for message: CallArguments) throws {
+        let admission = admission
+        guard let allowed = admission.methodsAtFullDisk, let refusal = admission.growth?.refusal else { return }
+        try message.withBytes { bytes in
+            guard let header = CallHeader(bytes), header.kind == .timer || header.kind == .forwarded else { return }
+            try header.forEachCall(in: bytes) { method, _ in if !allowed.contains(method) { throw refusal } }
+        }
+    }
+
     /// True while a task has claimed space in the ring, and has not committed its message.
     package var isBeingWritten: Bool {
         let uncommitted = state.withLock { $0.ring?.claims.uncommitted ?? 0 }

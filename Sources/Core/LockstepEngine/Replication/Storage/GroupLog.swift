@@ -19,6 +19,8 @@ package final class GroupLog: Sendable {
     let owesVote = Atomic<Bool>(false)
     /// True for a shard without a database.
     package let keepsKeysInMemory = Atomic(false)
+    /// The identities of the database files that a transfer has found damaged, and must not reuse.
+    let unusableFiles = Mutex<Set<UInt64>>([])
     let build: UInt64
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool

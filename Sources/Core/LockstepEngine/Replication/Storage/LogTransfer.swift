@@ -53,7 +53,7 @@ extension GroupLog {
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
-            receivedFiles: ReceivedFiles.identities(in: history))
+            receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }))
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.

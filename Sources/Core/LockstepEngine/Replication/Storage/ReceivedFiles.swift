@@ -1,4 +1,5 @@
 import LockstepLog
+import Synchronization
 
 /// The database files that a transfer has brought so far. The manifest names them, so that the transfer resumes even after a restart.
 struct ReceivedFiles {
@@ -17,8 +18,7 @@ struct ReceivedFiles {
         return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).compactMap(\.identity))
     }
 
-    /// Returns the files that a replica would load. They need no further check: the database and the scrub notice their damage, and
-    /// the next start then drops their snapshot.
+    /// Returns the files that a replica would load.
     private static func rowFiles(of history: GroupHistory) -> [DatabaseFile] {
         history.snapshots.last?.databaseFiles.filter(\.hasRows) ?? []
     }
@@ -33,10 +33,14 @@ struct ReceivedFiles {
         let intact = (reader.history.receivedFiles ?? []).filter {
             $0.isAmong(wanted) && (try? reader.verify($0)) != nil
         }
-        let own = Self.rowFiles(of: reader.history).filter { $0.isAmong(wanted) }
+        let own = Self.rowFiles(of: reader.history).filter {
+            $0.isAmong(wanted) && (try? reader.verify($0)) != nil
+        }
         reused = Dictionary((intact + own).map { ($0.identity, $0) }) { first, _ in first }
         if reader.history.receivedFiles != nil { try session.wait { $0.receivedFiles = intact } }
-        guard reused.count == wanted.count else { throw StateInterruption.isNotReady }
+        let missing = wanted.subtracting((intact + own).compactMap(\.identity))
+        session.log.unusableFiles.withLock { $0.formUnion(missing) }
+        guard missing.isEmpty else { throw StateInterruption.isNotReady }
     }
 
     subscript(identity: UInt64) -> DatabaseFile? { reused[identity] }
