@@ -88,7 +88,7 @@ package struct RingClaims {
     /// Claims up to `count` messages, as many as lie in one piece; nil if there is no room for any now.
     package mutating func claim(payloadSize: Int, upTo count: Int = 1) -> Claim? {
         precondition(
-            payloadSize <= Record.payloadMax(ring: ringSize) && count > 0, "a message must fit into its ring"
+            payloadSize <= Record.claimMax(ring: ringSize) && count > 0, "a message must fit into its ring"
         )
         let place = Int(head & UInt64(ringSize - 1))
         let padding = Record.padding(before: payloadSize, at: place, ring: ringSize)

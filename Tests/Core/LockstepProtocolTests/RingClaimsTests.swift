@@ -82,7 +82,7 @@ struct RingClaimsTests {
         for place in stride(from: 16, through: 2 * size, by: 16) {
             claimAndFree(1, of: 0, ring)
             var probe = ring.claims
-            let claim = probe.claim(payloadSize: Record.payloadMax(ring: size))
+            let claim = probe.claim(payloadSize: Record.claimMax(ring: size))
             #expect(claim != nil, "at \(place)")
         }
     }

@@ -228,7 +228,7 @@ struct ShardTests {
         let ringSize = 16 << 10
         let shard = TestShard(rings: [ringSize, 0], delivery: delivery)
         for count in 0..<100 {
-            for size in Array(repeating: 8, count: count) + [Record.payloadMax(ring: ringSize)] {
+            for size in Array(repeating: 8, count: count) + [Record.claimMax(ring: ringSize)] {
                 try #require(shard[0].post(1, size: size), "\(size) bytes in a run of \(count) short messages")
                 try shard.settle()
             }

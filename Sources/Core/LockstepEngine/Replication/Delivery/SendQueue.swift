@@ -203,7 +203,9 @@ package final class SendQueue: Sendable {
         self.shard = shard
         self.poller = poller
         self.region = region
-        payloadMax = ringSize > 0 ? Record.payloadMax(ring: ringSize) : 0
+        // A message of the catalogue has the whole schema of an actor.
+        let limit = group == CatalogueShard.group ? Record.claimMax : Record.payloadMax
+        payloadMax = ringSize > 0 ? limit(ringSize) : 0
         state = Mutex(State())
     }
 
