@@ -255,9 +255,10 @@ let package = Package(
         .c(
             "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
             libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
+        .systemLibrary(name: "CLZF", path: "Sources/Services/CLZF", providers: [.apt(["liblzf-dev"])]),
         .swift(
-            "Services/LockstepStore", ["CLockstepLua", "LockstepShards", .crypto],
-            resources: [.embedInCode("Scripts/prelude.lua")]),
+            "Services/LockstepStore", ["CLockstepLua", "CLZF", "LockstepShards", .crypto],
+            resources: ["prelude", "script", "library"].map { .embedInCode("Scripts/\($0).lua") }),
         .swift(
             "Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", "LockstepStorage", .deque]),
         .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
@@ -270,8 +271,9 @@ let package = Package(
         .swift(
             "Services/LockstepRedis",
             [
-                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore", .deque,
-                .logging, .nioCore,
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore",
+                .deque,
+                .logging, .nioCore, .nioPosix,
             ]),
         .swift(
             "Services/LockstepKafka",
@@ -406,7 +408,7 @@ let package = Package(
                 "Lockstep", "LockstepRedis", "LockstepServing", "LockstepShards", "LockstepStore", "LockstepTesting",
                 .nioCore,
             ],
-            exclude: ["commands.txt"]),
+            exclude: ["commands.txt", "dumps.txt"]),
         .tests(
             "Services/LockstepStreamsTests",
             [

@@ -17,10 +17,10 @@ class Server:
 
 
 @contextlib.contextmanager
-def lone_server():
+def lone_server(*options):
     """Yields a server without persistence."""
     with workplace() as (folder, processes):
-        yield _start(folder, processes)
+        yield _start(folder, processes, *options)
 
 
 @contextlib.contextmanager

@@ -70,6 +70,11 @@ void lockstep_trim_heap(void) { malloc_trim(0); }
 
 size_t lockstep_heap_allocated_bytes(void) { return mallinfo2().uordblks; }
 
+size_t lockstep_live_bytes(void) {
+    struct mallinfo2 info = mallinfo2();
+    return info.uordblks + info.hblkhd;
+}
+
 // The kernel forgets the request when the asking thread ends, as an idle thread of the concurrency pool does. So this thread never ends.
 static void *await_death_of_parent(void *parent) {
     sigset_t all;

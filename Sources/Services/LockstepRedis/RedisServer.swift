@@ -55,6 +55,7 @@ public final class RedisServer: Sendable {
 extension RedisServer: LeaveAware {
     /// Closes the port, and answers the commands that have begun. The node calls this before it leaves its cluster.
     public func prepareToLeave() async {
+        await server.resign()
         await port.close()
         await server.finishCommands()
     }

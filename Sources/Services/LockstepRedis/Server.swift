@@ -10,6 +10,7 @@ final class Server {
     private static let subscriberContactTimeout = Duration.seconds(5)
 
     let node: Node
+    let namespace: Namespace
     let configuration: PortConfiguration
     let dispatcher: Dispatcher
     let broadcaster: Broadcaster
@@ -22,7 +23,18 @@ final class Server {
     /// The open connections, by their numbers.
     private(set) var sessions: [Int: Session] = [:]
     private(set) var connectionCount = 0
-    @exclusivity(unchecked) var commandCount = 0
+    let settings: SharedSettings
+    /// The users by their names; none until the settings are known.
+    private(set) var users: [ByteString: User] = [:]
+    var accessLog = AccessLog()
+    @exclusivity(unchecked) var statistics = Statistics()
+    let slowLog = SlowLog()
+    /// The clients that have sent `MONITOR`, by their numbers.
+    @exclusivity(unchecked) var monitors: [Int: Subscribers.Subscriber] = [:]
+    let evictor: Evictor
+    let endedWatches: EndedWatches
+    /// The address that Sentinel clients have last been given.
+    private var primary: NodeAddress?
     /// The values that `CONFIG SET` has given to parameters without an effect.
     var tuning: [String: String] = [:]
     /// The time until which `CLIENT PAUSE` holds the commands for keys; with `holdsReads` also those that only read.
@@ -35,12 +47,68 @@ final class Server {
 
     init(_ namespace: Namespace, on node: Node, _ configuration: PortConfiguration) async throws {
         self.configuration = configuration
-        dispatcher = try Dispatcher(CommandRunner(namespace), on: node)
+        dispatcher = try Dispatcher(namespace, on: node)
+        self.namespace = namespace
         self.node = node
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
         bufferBytesMax = await configuration.bufferLimit(on: node)
-        replyMemory = ReplyMemory(of: node, memoryLimit: await node.memory.limit)
+        let memoryLimit = await node.memory.limit
+        replyMemory = ReplyMemory(of: node, memoryLimit: memoryLimit)
+        settings = SharedSettings(of: namespace, dispatcher, broadcaster)
+        evictor = Evictor(on: node, limit: namespace.isOnDisk ? nil : memoryLimit, dispatcher, broadcaster)
+        endedWatches = EndedWatches(dispatcher)
+        settings.onChange = { [weak self] in self?.applySettings() }
+        broadcaster.onPost { [weak self] in self?.receive($0) }
         await dispatcher.learnLayout()
+    }
+
+    /// True if the store answers cluster clients.
+    var isCluster: Bool { dispatcher.hasSeveralShards || settings[.clusterEnabled] == "yes" }
+
+    var passwordHash: ByteString? { configuration.password.map { ByteString($0).sha256 } }
+
+    /// Returns the users of some settings. The user `default` always exists, and has this node's password.
+    func users(in settings: ServerSettings) -> [ByteString: User] {
+        var users = Dictionary(([.initial] + settings.users).map { ($0.name, $0) }) { $1 }
+        if let passwordHash {
+            users[User.defaultName]?.needsPassword = true
+            users[User.defaultName]?.passwords.append(passwordHash)
+        }
+        return users
+    }
+
+    private func applySettings() {
+        let wereKnown = !exchange(&users, with: users(in: settings.current)).isEmpty
+        for session in sessions.values { wereKnown ? session.applyRights() : session.logOut() }
+        slowLog.threshold = Int(settings[.slowlogLogSlowerThan]).flatMap { $0 < 0 ? nil : $0 } ?? .max
+        slowLog.capacity = Int(settings[.slowlogMaxLen]) ?? 0
+        evictor.follow(Evictor.Policy(rawValue: settings[.maxmemoryPolicy]) ?? .noeviction)
+    }
+
+    private func receive(_ post: Broadcasts.Post) {
+        switch post {
+        case .settings(let changed): settings.adopt(changed)
+        case .used(let hashes): evictor.noteUses(hashes)
+        case .address, .leaving, .wakeAll: Task { await announcePrimary() }
+        case .notice, .subscribers: break
+        }
+    }
+
+    /// Tells this node's Sentinel clients if another node has become the oldest server.
+    private func announcePrimary() async {
+        // The housekeeping tries again.
+        guard let next = try? await broadcaster.servers().first?.address, let former = exchange(&primary, with: next),
+            former != next
+        else { return }
+        let message = "\(settings[.sentinelName]) \(former.host) \(former.port) \(next.host) \(next.port)"
+        subscribers.deliver(ByteString(message), on: "+switch-master", isSharded: false)
+        subscribers.flush()
+    }
+
+    /// Sends the Sentinel clients to another node, because this node is about to stop.
+    func resign() async {
+        await broadcaster.hint(.leaving)
+        await announcePrimary()
     }
 
     /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
@@ -57,6 +125,7 @@ final class Server {
             try await Task.sleep(for: .milliseconds(20))
         }
         await namespace.waitForSlots()
+        await settings.refresh()
     }
 
     func begin(at address: NodeAddress) {
@@ -67,6 +136,8 @@ final class Server {
             repeat {
                 if node.timeSinceLeaseExpired > Self.subscriberContactTimeout { subscribers.disconnectAll() }
                 dispatcher.refreshLayout()
+                await settings.refresh()
+                await announcePrimary()
             } while (try? await Task.sleep(for: .seconds(1))) != nil
         }
     }
@@ -88,6 +159,7 @@ final class Server {
 
     func end() {
         housekeeping?.cancel()
+        evictor.follow(.noeviction)
         for session in sessions.values { session.connection.close() }
     }
 
@@ -95,6 +167,7 @@ final class Server {
         let connection = Connection(channel, of: configuration, replyMemory) { self.noteBuffered($0) }
         try channel.pipeline.syncOperations.addHandler(connection)
         guard sessions.count < configuration.connectionsMax else {
+            statistics.rejectedConnections += 1
             connection.reply.error(CommandError("max number of clients reached"))
             Task { await connection.finish() }
             return
@@ -105,7 +178,10 @@ final class Server {
         session.begin()
     }
 
-    func remove(_ session: Session) { sessions[session.id] = nil }
+    func remove(_ session: Session) {
+        sessions[session.id] = nil
+        monitors[session.id] = nil
+    }
 
     private func noteBuffered(_ change: Int) {
         bufferedBytes += change

@@ -7,7 +7,7 @@ import Testing
 @testable import LockstepRedis
 @testable import LockstepStore
 
-private func text(of path: String) throws -> String {
+func text(of path: String) throws -> String {
     try String(
         contentsOf: URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: path), encoding: .utf8)
 }
@@ -49,7 +49,7 @@ struct CommandTests {
         let used = Set(try session().map { $0.words[0].lowercased() })
         let document = try text(of: "../../../docs/store/commands.md")
         #expect(Command.all.filter { !$0.flags.contains(.atNode) && !used.contains($0.name) }.map(\.name) == ["watch"])
-        let names = (Command.all + NodeCommands.all).map(\.name) + NodeCommands.absent
+        let names = NodeCommands.known.map(\.name) + NodeCommands.absent
         #expect(names.filter { !document.contains("`\($0.uppercased())`") } == [])
     }
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 FORMS = """
 SET key value [NX|XX] [GET] [EXAT far|KEEPTTL]; SET key value IFEQ value; GET key; GETSET key value; GETDEL key; SETNX key value
 DELIFEQ key value; GETEX key [EXAT far|PERSIST]; MGET {key}; MSET {key value}; MSETNX {key value}; APPEND key value; STRLEN key
+MSETEX 2 key value key value [NX|XX] [EXAT far|KEEPTTL]
 SETRANGE key small value; GETRANGE key index index; INCR key; DECR key; INCRBY key integer; DECRBY key integer
 INCRBYFLOAT float half; LCS key key [LEN|IDX] [MINMATCHLEN small] [WITHMATCHLEN]; SETBIT key offset 0|1; GETBIT key offset
 BITCOUNT key [index index [BIT|BYTE]]; BITPOS key 0|1 [index [index [BIT|BYTE]]]; BITOP AND|OR|XOR key {key}; BITOP NOT key key

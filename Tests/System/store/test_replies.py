@@ -4,21 +4,12 @@ import collections
 
 import pytest
 
-from harness.ports import LOOPBACK, free_ports
-from harness.resp import Error, connect_when_serving
+from harness.resp import Error
 from harness.store import Store
 from store.random_commands import ALL_KEYS, Generator
 
 # The commands whose replies have no order, with the number of elements that belong together.
 UNORDERED = {"KEYS": 1, "SMEMBERS": 1, "SINTER": 1, "SUNION": 1, "SDIFF": 1, "HKEYS": 1, "HVALS": 1, "HGETALL": 2}
-
-
-@pytest.fixture
-def valkey(suites, processes, tmp_path):
-    """A connection to a Valkey server without persistence."""
-    [port] = free_ports(1)
-    processes.start([suites / "valkey/bin/valkey-server", "--port", port, "--bind", LOOPBACK, "--save", ""], log=tmp_path / "valkey.log")
-    return connect_when_serving(port)
 
 
 def canonical(command, reply):

@@ -8,11 +8,10 @@ from harness.store import NODES, Store
 
 UNITS = [
     *(f"type/{name}" for name in ["string", "incr", "hash", "list", "list-3", "set", "zset", "stream", "stream-cgroups"]),
-    *["keyspace", "expire", "multi", "scripting", "pubsub", "scan"],
+    *["keyspace", "expire", "multi", "scripting", "pubsub", "scan", "dump", "functions", "slowlog", "acl", "acl-v2"],
 ]
 TAGS = "-needs:debug -needs:repl -needs:save -needs:reset -needs:config-maxmemory -needs:config-resetstat -slow"
-# The tests of functions and of keyspace notifications would wait for their timeout.
-SKIPPED = ["/(?i)function", "/(?i)keyspace notif", "/publish to self inside"]
+SKIPPED = ["/publish to self inside"]
 DOCUMENT = ROOT / "docs/store/commands.md"
 
 
@@ -36,22 +35,19 @@ def explained_failures():
 
 def test_the_suite_of_valkey_fails_only_where_the_document_says(suites):
     source = suites / "valkey-source"
-    # The unit would run each script as a function too.
-    scripting = source / "tests/unit/scripting.tcl"
-    scripting.write_text(scripting.read_text().replace("foreach is_eval {0 1}", "foreach is_eval {1}", 1))
+    for unit in ["acl", "acl-v2"]:
+        path = source / f"tests/unit/{unit}.tcl"
+        path.write_text(path.read_text().replace('start_server {tags {"acl external:skip"}}', 'start_server {tags {"acl"}}', 1))
     explained = explained_failures()
     passed = 0
     unexplained = []
-    with Store() as store:
-        for index, unit in enumerate(UNITS):
+    for index, unit in enumerate(UNITS):
+        with Store() as store:
             count, failures = run_unit(source, store.ports[index % len(NODES)], unit)
-            print(f"{unit}: {count} passed, {len(failures)} failed")
-            assert count > 0, f"No test of {unit} has passed."
-            passed += count
-            for failure in failures:
-                title = failure.partition("\n")[0]
-                if not any(name in title for name in explained):
-                    unexplained.append(failure[:600])
+        print(f"{unit}: {count} passed, {len(failures)} failed")
+        assert count > 0, f"No test of {unit} has passed."
+        passed += count
+        unexplained += [failure[:600] for failure in failures if not any(name in failure.partition("\n")[0] for name in explained)]
     assert not unexplained, f"{DOCUMENT} does not explain these failures:\n" + "\n".join(unexplained)
     assert passed >= 1250
 

@@ -40,6 +40,9 @@ void lockstep_trim_heap(void);
 // Returns the allocated bytes of the heap, without the blocks that have a mapping of their own. It visits every free block.
 size_t lockstep_heap_allocated_bytes(void);
 
+// Returns the bytes of all allocations, also of the large ones outside the heap. It visits each free block.
+size_t lockstep_live_bytes(void);
+
 // Identifies this process's PID namespace, the only one in which its process and thread IDs are valid. 0: not known.
 uint64_t lockstep_process_namespace(void);
 

@@ -24,19 +24,19 @@ struct LocalStore {
     /// The longest pause before a node is started again. The pause grows while its storage keeps failing.
     private static let pauseSecondsMax = 30
 
-    private let command: StoreCommand
+    private let command: StoreRunCommand
     private let count: Int
     private let cluster: String
     /// The path at the start, so that a node that is restarted after an upgrade runs the new program.
     private let program = ExecutableFolder.runningProgram
 
-    init(_ command: StoreCommand, nodes count: Int) throws {
+    init(_ command: StoreRunCommand, nodes count: Int) throws {
         guard case let present = Self.nodeCount(in: command.directory), present <= count else {
             throw ProgramFailure(
                 "\"\(command.directory)\" has the data of \(Self.nodeCount(in: command.directory)) nodes. Start them all."
             )
         }
-        guard StoreCommand.owner(of: command.directory) == nil else {
+        guard StoreRunCommand.owner(of: command.directory) == nil else {
             throw ProgramFailure(
                 "\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
         }

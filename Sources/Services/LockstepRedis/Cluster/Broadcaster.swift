@@ -32,6 +32,7 @@ final class Broadcaster {
         let subscribers: Subscribers
         var receipts: [UInt64: Receipt] = [:]
         var onRejoin: (() -> Void)?
+        var onPost: ((Broadcasts.Post) -> Void)?
 
         init(_ waiters: Waiters, _ subscribers: Subscribers) {
             self.waiters = waiters
@@ -53,8 +54,9 @@ final class Broadcaster {
                 case .notice(.message(let message, let channel, let isSharded)):
                     subscribers.deliver(message, on: channel, isSharded: isSharded)
                 case .wakeAll: waiters.wakeAll()
-                case .subscribers, .address: break
+                case .subscribers, .address, .leaving, .settings, .used: break
                 }
+                onPost?(post)
             }
             subscribers.flush()
         }
@@ -70,7 +72,7 @@ final class Broadcaster {
 
     let group: Broadcasts.Handle
     private let listener: Listener
-    private let receiver: Callback<Publisher.Delivery>
+    let receiver: Callback<Publisher.Delivery>
     private var lastTicket = UInt64.random(in: 0 ... .max)
     private let batcher: Batcher<[Broadcasts.Post], [Int]>
 
@@ -95,6 +97,18 @@ final class Broadcaster {
     func announce(_ address: NodeAddress) {
         listener.onRejoin = { [weak self] in self?.postInBackground([.address(address)]) }
         listener.onRejoin?()
+    }
+
+    /// Sets the function that sees each post of any node.
+    func onPost(_ body: ((Broadcasts.Post) -> Void)?) { listener.onPost = body }
+
+    /// Sends a post that only hastens what the other nodes find out anyway. It has a call of its own, which an earlier release may refuse.
+    func hint(_ post: Broadcasts.Post) async { _ = try? await group.within(.milliseconds(500)).post([[post]]) }
+
+    /// Returns the nodes that serve clients, oldest first, as this node knows them.
+    func servers() async throws -> [(name: String, address: NodeAddress)] {
+        let addresses = try await group.reading(.local).within(.seconds(1)).addresses()
+        return group.group.members.compactMap { member in addresses[member.incarnation].map { (member.name, $0) } }
     }
 
     /// Returns a receipt that is filled when its messages arrive, until ``discard(_:)``.
@@ -133,7 +147,8 @@ extension Broadcasts.Post {
         case .notice(.message(let message, let channel, _)): [message, channel].byteCount
         case .notice(.changed(let key, _, _)): [key.name].byteCount
         case .subscribers(let topic, _): [topic.name].byteCount
-        case .address, .wakeAll: 32
+        case .used(let hashes): 4 * hashes.count
+        case .address, .wakeAll, .leaving, .settings: 32
         }
     }
 }

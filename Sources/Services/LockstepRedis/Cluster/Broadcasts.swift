@@ -26,7 +26,9 @@ extension Topic {
 
 /// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
 /// addresses. It is in memory, so publishing waits for no disk.
-@Replicated
+///
+/// Level 2 adds the posts about settings, about used keys, and of a server that stops.
+@Replicated(level: 2)
 distributed actor Broadcasts: ViewAware {
     @Wire
     enum Post: Codable, Sendable {
@@ -36,6 +38,11 @@ distributed actor Broadcasts: ViewAware {
         case address(NodeAddress)
         /// A wake-up may have been lost, so all blocked clients look at their keys again.
         case wakeAll
+        /// The caller's server is about to stop.
+        case leaving
+        case settings(ServerSettings)
+        /// The caller's clients have used the keys with these hashes.
+        case used([UInt32])
     }
 
     /// An event for the node of the replica.
@@ -65,6 +72,8 @@ distributed actor Broadcasts: ViewAware {
     distributed func relay(_ delivery: Publisher.Delivery) {
         var counts: [Topic: Int] = [:]
         listener(.posts(delivery.messages.map(Post.notice)))
+        // No client waits for keyspace notifications.
+        guard delivery.ticket != 0 else { return }
         for case .message(_, let channel, let isSharded) in delivery.messages {
             let topic = Topic(channel: channel, isSharded: isSharded)
             counts[topic] = receiverCount(of: topic)
@@ -78,7 +87,8 @@ distributed actor Broadcasts: ViewAware {
             return receiverCount(of: Topic(channel: channel, isSharded: isSharded))
         case .subscribers(let topic, let count): setCount(count, of: topic, at: context.caller.incarnation)
         case .address(let address): addressesByIncarnation[context.caller.incarnation] = address
-        case .notice, .wakeAll: break
+        case .leaving: addressesByIncarnation[context.caller.incarnation] = nil
+        case .notice, .wakeAll, .settings, .used: break
         }
         return 0
     }

@@ -24,6 +24,8 @@ final class Dispatcher {
     /// The size from which a request is compared with the free memory, and the copies that such a request has at its peak.
     private static let largeRequestBytes = 1 << 20
     private static let copiesPerRequest = 6
+    /// The longest wait of a write for eviction. A node at its limit notices freed memory only every two seconds.
+    private static let evictionWaitMax = Duration.seconds(10)
 
     /// The batches for one shard.
     private struct Lanes {
@@ -38,14 +40,19 @@ final class Dispatcher {
     private var writerCount = 0
     /// The shards that have slots.
     private(set) var activeShards: Set<Int> = [0]
+    /// The active shards of which this node had a replica when it last learned the layout.
+    private(set) var localShards: Set<Int> = []
     private(set) var isTakingSnapshots = false
     private var isRefreshing = false
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
 
-    init(_ runner: CommandRunner, on node: Node) throws {
-        reader = try LocalReader()
-        self.runner = runner
+    /// Returns true while eviction is making room, so that a write should wait instead of failing.
+    var isMakingRoom: () -> Bool = { false }
+
+    init(_ namespace: Namespace, on node: Node) throws {
+        reader = try LocalReader(for: namespace)
+        runner = CommandRunner(namespace)
         self.node = node
     }
 
@@ -76,6 +83,7 @@ final class Dispatcher {
         activeShards = Set(layout.map(\.shard))
         // The reader learns of a shard this way. After a failure its reads are queries until the next attempt.
         for index in activeShards where shards[index] == nil { _ = try? await shard(index) }
+        localShards = activeShards.filter(hasReplica)
     }
 
     /// Learns the layout in the background, at most once in ``refreshInterval``.
@@ -202,11 +210,19 @@ final class Dispatcher {
         writerCount += requests.count
         defer { writerCount -= requests.count }
         return try await runner.withPreparedShards {
-            do {
-                return try await call(nil)
-            } catch let error as LockstepError where error.code == .overloaded {
-                if let responses = Self.refuse(requests, lackingDisk: error.isDiskNearlyFull) { return responses }
-                return try await call(error)
+            var waited = Duration.zero
+            while true {
+                do {
+                    return try await call(nil)
+                } catch let error as LockstepError where error.code == .overloaded {
+                    if !error.isDiskNearlyFull, isMakingRoom(), waited < Self.evictionWaitMax {
+                        try await Task.sleep(for: Evictor.period)
+                        waited += Evictor.period
+                        continue
+                    }
+                    if let responses = Self.refuse(requests, lackingDisk: error.isDiskNearlyFull) { return responses }
+                    return try await call(error)
+                }
             }
         }
     }

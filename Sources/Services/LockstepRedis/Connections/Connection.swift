@@ -26,6 +26,9 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// The connections that wait in ``flushSoon()``.
     private static var unflushed: Deque<Connection> = []
 
+    /// The bytes that all connections of the process have received and sent.
+    @exclusivity(unchecked) static var traffic = (input: 0, output: 0)
+
     let channel: any Channel
     @exclusivity(unchecked) var parser = CommandParser()
     /// The replies that ``flush()`` sends.
@@ -173,6 +176,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Sends bytes ahead of ``reply``.
     func send(_ bytes: [UInt8]) {
         guard !bytes.isEmpty, !isClosed else { return }
+        Self.traffic.output += bytes.count
         let sent = unsentBytes == 0 ? socket?.write(bytes) ?? 0 : 0
         guard sent < bytes.count else { return }
         unsentBytes += bytes.count - sent
@@ -184,6 +188,16 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         }
         channel.flush()
         account()
+    }
+
+    /// Sends bytes, and waits until the client has read most of them. Throws if the client has left or does not read.
+    func sendAndDrain(_ bytes: [UInt8]) async throws {
+        send(bytes)
+        let deadline = NIODeadline.now() + Self.finishTimeout
+        while unsentBytes > Self.pieceBytes, !hasEnded, .now() < deadline {
+            try await Task.sleep(for: .milliseconds(2))
+        }
+        if hasEnded || .now() >= deadline { throw CancellationError() }
     }
 
     private func noteSent(_ count: Int) {
@@ -259,6 +273,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
             lastInput = .now()
             return
         }
+        Self.traffic.input += unwrapInboundIn(data).readableBytes
         if input.readableBytes == 0 {
             input = unwrapInboundIn(data)
         } else {

@@ -11,6 +11,9 @@ final class Subscribers {
 
         fileprivate let connection: Connection
         fileprivate(set) var topics: Set<Topic> = []
+        fileprivate(set) var shardChannelCount = 0
+        /// The rights of the client, which hide the notifications about other keys; nil for all rights.
+        @exclusivity(unchecked) var rights: Rights?
         /// The messages that have not been given to the connection.
         fileprivate var messages = Reply()
         /// True while a reply is partly written, or must precede the next message.
@@ -38,16 +41,19 @@ final class Subscribers {
     /// The subscribers that have got messages since the last ``flush()``.
     private var unflushed: [Subscriber] = []
 
+    var patternCount: Int { patterns.count }
+    var channelCount: Int { subscribers.count - patterns.count }
+
     func count(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }
 
     func add(_ subscriber: Subscriber, to topic: Topic) {
-        subscriber.topics.insert(topic)
+        if subscriber.topics.insert(topic).inserted, topic.kind == .shardChannel { subscriber.shardChannelCount += 1 }
         subscribers[topic, default: [:]][ObjectIdentifier(subscriber)] = subscriber
         if topic.kind == .pattern { patterns[topic.name] = Glob(topic.name) }
     }
 
     func remove(_ subscriber: Subscriber, from topic: Topic) {
-        subscriber.topics.remove(topic)
+        if subscriber.topics.remove(topic) != nil, topic.kind == .shardChannel { subscriber.shardChannelCount -= 1 }
         subscribers[topic]?[ObjectIdentifier(subscriber)] = nil
         guard count(of: topic) == 0 else { return }
         subscribers[topic] = nil
@@ -65,6 +71,12 @@ final class Subscribers {
 
     private func send(_ words: [ByteString], to topic: Topic) {
         for (_, subscriber) in subscribers[topic] ?? [:] {
+            if let rights = subscriber.rights,
+                let key = Notifications.key(of: words[words.count - 1], on: words[words.count - 2]),
+                !rights.mayRead(key)
+            {
+                continue
+            }
             if subscriber.messages.bytes.isEmpty || subscriber.holdsMessages { unflushed.append(subscriber) }
             subscriber.messages.usesRESP3 = subscriber.connection.reply.usesRESP3
             subscriber.messages.push(words.count)
@@ -72,6 +84,13 @@ final class Subscribers {
             // At once, so that the limits of the buffers apply before the next subscriber gets its copy.
             if subscriber.messages.bytes.count > Self.unflushedBytesMax { subscriber.flush() }
         }
+    }
+
+    /// Sends a line of `MONITOR`. A monitor that does not read is disconnected like a subscriber.
+    func send(line: String, to monitor: Subscriber) {
+        monitor.messages.status(line)
+        if unflushed.isEmpty { RedisLoop.afterReadingSockets { self.flush() } }
+        unflushed.append(monitor)
     }
 
     /// Sends the delivered messages.

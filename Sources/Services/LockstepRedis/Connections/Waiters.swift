@@ -1,4 +1,6 @@
+import DequeModule
 import LockstepStore
+import NIOCore
 
 /// The clients of this node whose commands block, in the order in which they began to wait.
 ///
@@ -15,7 +17,7 @@ final class Waiters {
         }
 
         let keys: Set<Key>
-        let kind: ValueKind
+        fileprivate let interest: Interest
         let signal = Signal()
         /// True if the command must be repeated.
         var isWoken = false
@@ -26,9 +28,9 @@ final class Waiters {
         /// The reply that `CLIENT UNBLOCK` has chosen; nil if the wait was not interrupted.
         var interruption: Interruption?
 
-        fileprivate init(_ keys: Set<Key>, _ kind: ValueKind) {
+        fileprivate init(_ keys: Set<Key>, _ interest: Interest) {
             self.keys = keys
-            self.kind = kind
+            self.interest = interest
         }
 
         fileprivate func wake() {
@@ -38,39 +40,67 @@ final class Waiters {
         }
     }
 
-    private var queues: [Key: [Waiter]] = [:]
+    /// The waiters of a key with the same interest compete for its elements. Only readers without a group take nothing away.
+    struct Interest: Hashable {
+        let kind: ValueKind
+        let group: ByteString?
+
+        fileprivate var isShared: Bool { kind == .stream && group == nil }
+    }
+
+    private struct Queue {
+        var waiters: Deque<Waiter> = []
+        /// The time at which any of the waiters has last asked the shard.
+        var lastRenewal = NIODeadline.now()
+    }
+
+    private var queues: [Key: [Interest: Queue]] = [:]
 
     /// The number of keys for which clients wait.
     var keyCount: Int { queues.count }
 
     /// Adds a waiter. That must happen before its first attempt, because a wake-up may overtake the answer to that attempt.
-    func add(for keys: Set<Key>, holding kind: ValueKind) -> Waiter {
-        let waiter = Waiter(keys, kind)
-        for key in keys { queues[key, default: []].append(waiter) }
+    func add(for keys: Set<Key>, _ interest: Interest) -> Waiter {
+        let waiter = Waiter(keys, interest)
+        for key in keys { queues[key, default: [:]][interest, default: Queue()].waiters.append(waiter) }
         return waiter
     }
 
     func remove(_ waiter: Waiter) {
+        let interest = waiter.interest
         for key in waiter.keys {
-            queues[key]?.removeAll { $0 === waiter }
-            if queues[key]?.isEmpty == true { queues[key] = nil }
-            // The waiter may have left the element for which it was woken.
-            if waiter.wasWoken, waiter.kind != .stream { wake(for: key, holding: waiter.kind, count: 1) }
-        }
-    }
-
-    /// Wakes as many waiters as a key has elements. The readers of a stream all wake at any change, because they take nothing away.
-    func wake(for key: Key, holding kind: ValueKind?, count: Int) {
-        var left = count
-        for waiter in queues[key, default: []] {
-            if waiter.kind == .stream {
-                waiter.wake()
-            } else if waiter.kind == kind, left > 0 {
-                waiter.wake()
-                left -= 1
+            guard var queue = queues[key]?.removeValue(forKey: interest) else { continue }
+            if let index = queue.waiters.last === waiter
+                ? queue.waiters.count - 1 : queue.waiters.firstIndex(where: { $0 === waiter })
+            {
+                queue.waiters.remove(at: index)
             }
+            // The waiter may have left an element, or have found a change whose wake-up was lost.
+            if waiter.wasWoken, !interest.isShared { queue.waiters.first?.wake() }
+            if !queue.waiters.isEmpty { queues[key]?[interest] = queue }
+            if queues[key]?.isEmpty == true { queues[key] = nil }
         }
     }
 
-    func wakeAll() { for waiter in queues.values.joined() { waiter.wake() } }
+    /// Wakes a waiter so that its shard goes on announcing its keys, unless a competing waiter has seen to that within an interval.
+    func renew(_ waiter: Waiter, every interval: TimeAmount) {
+        let isDue = waiter.keys.contains { key in
+            queues[key]?[waiter.interest].map { $0.lastRenewal + interval <= .now() } == true
+        }
+        guard isDue || waiter.interest.isShared else { return }
+        for key in waiter.keys { queues[key]?[waiter.interest]?.lastRenewal = .now() }
+        waiter.wake()
+    }
+
+    /// Wakes as many waiters as a key has elements. At any change of a stream, one consumer of each group wakes, and all other readers.
+    func wake(for key: Key, holding kind: ValueKind?, count: Int) {
+        for (interest, queue) in queues[key] ?? [:] where interest.kind == kind || interest.kind == .stream {
+            let woken = interest.isShared ? queue.waiters.count : interest.kind == .stream ? 1 : count
+            for waiter in queue.waiters.prefix(woken) { waiter.wake() }
+        }
+    }
+
+    func wakeAll() {
+        for queue in queues.values.flatMap(\.values) { for waiter in queue.waiters { waiter.wake() } }
+    }
 }

@@ -14,21 +14,40 @@ enum NodeCommands {
             ("waitaof", 4), ("role", 1), ("save", 1), ("bgsave", -1), ("lastsave", 1), ("readonly", 1),
             ("readwrite", 1), ("asking", 1),
             ("subscribe", -2), ("psubscribe", -2), ("ssubscribe", -2), ("unsubscribe", -1), ("punsubscribe", -1),
-            ("sunsubscribe", -1),
+            ("sunsubscribe", -1), ("monitor", 1), ("replconf", -1), ("sync", 1),
         ].map { Command(atNode: $0, $1) } + containers
 
+    /// All commands that a client can send.
+    static let known = Command.all + all
+
     private static let containers = [
-        Command(atNode: "acl", -2, subcommands: ["WHOAMI": 2, "USERS": 2]),
+        Command(
+            atNode: "sentinel", -2,
+            subcommands: [
+                "GET-MASTER-ADDR-BY-NAME": 3, "GET-PRIMARY-ADDR-BY-NAME": 3, "MASTER": 3, "PRIMARY": 3, "MASTERS": 2,
+                "PRIMARIES": 2, "SENTINELS": 3, "REPLICAS": 3, "SLAVES": 3, "MYID": 2,
+            ]),
+        Command(
+            atNode: "acl", -2,
+            subcommands: [
+                "WHOAMI": 2, "USERS": 2, "LIST": 2, "GETUSER": 3, "SETUSER": -3, "DELUSER": -3, "CAT": -2, "LOG": -2,
+                "DRYRUN": -4, "GENPASS": -2, "SAVE": 2,
+            ]),
         Command(
             atNode: "client", -2,
             subcommands: [
                 "ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3,
-                "REPLY": 3, "NO-EVICT": 3, "NO-TOUCH": 3, "PAUSE": -3, "UNPAUSE": 2, "GETREDIR": 2, "TRACKINGINFO": 2,
+                "REPLY": 3, "NO-EVICT": 3, "NO-TOUCH": 3, "PAUSE": -3, "UNPAUSE": 2, "GETREDIR": 2, "TRACKING": -3,
+                "TRACKINGINFO": 2,
             ]),
         Command(atNode: "cluster", -2, subcommands: ["SLOTS": 2, "NODES": 2, "INFO": 2, "MYID": 2, "KEYSLOT": 3]),
         Command(atNode: "command", -1, subcommands: ["INFO": -2, "COUNT": 2, "LIST": 2, "GETKEYS": -3]),
         Command(atNode: "config", -2, subcommands: ["GET": -3, "SET": -4, "RESETSTAT": 2]),
-        Command(atNode: "function", -2, subcommands: ["LIST": -2, "FLUSH": -2]),
+        Command(
+            atNode: "function", -2,
+            subcommands: [
+                "LIST": -2, "FLUSH": -2, "LOAD": -3, "DELETE": 3, "DUMP": 2, "RESTORE": -3, "KILL": 2, "STATS": 2,
+            ]),
         Command(atNode: "latency", -2, subcommands: ["LATEST": 2, "HISTORY": 3, "RESET": -2]),
         Command(
             atNode: "pubsub", -2,
@@ -38,12 +57,15 @@ enum NodeCommands {
 
     /// The commands of Valkey 9 that the store does not have.
     static let absent: Set<String> = [
-        "bgrewriteaof", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "lolwut", "migrate", "module",
-        "monitor", "msetex",
-        "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof", "restore", "restore-asking", "shutdown",
-        "slaveof",
-        "swapdb", "sync",
+        "bgrewriteaof", "commandlog", "debug", "failover", "lolwut", "migrate", "module", "object", "pfdebug",
+        "pfselftest", "psync", "replicaof", "restore-asking", "shutdown", "slaveof",
     ]
+
+    /// Subcommands of Valkey 9 that the store does not have, and that rules of users often name.
+    static let absentSubcommands = [String](
+        words:
+            "caching capa debug docs doctor getkeysandflags graph help histogram load malloc-stats purge replicas rewrite shards stats"
+    )
 }
 
 extension Session {
@@ -57,7 +79,7 @@ extension Session {
             database = try arguments.database()
             reply.ok()
         case "auth":
-            try authenticate(&arguments)
+            try await authenticate(&arguments)
             reply.ok()
         case "hello": try await greet(&arguments)
         case "quit":
@@ -88,18 +110,21 @@ extension Session {
             reply.status("Background saving started")
         // All answered writes are on the disk at any time.
         case "lastsave": reply.integer(server.dispatcher.runner.isDurable ? time(nil) : 0)
-        case "acl": if arguments.accept("WHOAMI") { reply.string("default") } else { reply.strings(["default"]) }
+        case "acl": try await manageUsers(&arguments)
+        case "sentinel": try await answerAsSentinel(&arguments)
+        case "function": try await manageFunctions(&arguments)
+        case "slowlog": try server.slowLog.answer(&arguments, to: &connection.reply)
+        case "monitor":
+            server.monitors[id] = subscriber
+            reply.ok()
+        case "replconf": try configureDump(&arguments)
+        case "sync": try await sendDump()
         case "role":
             reply.array(3)
             reply.field("master", number: 0)
             reply.array(0)
-        case "function", "latency", "slowlog":
-            // The store has no functions, and its logs of slow commands are off. So these lists are always empty.
-            switch (command.name, arguments.option()) {
-            case (_, "LEN"), ("latency", "RESET"): reply.integer(0)
-            case (_, "FLUSH"), (_, "RESET"): reply.ok()
-            default: reply.array(0)
-            }
+        // The latency monitor is always off.
+        case "latency": if arguments.accept("RESET") { reply.integer(0) } else { reply.array(0) }
         case "readonly", "readwrite", "asking":
             try await checkClusterMode()
             reply.ok()
@@ -131,23 +156,10 @@ extension Session {
         }
     }
 
-    private func authenticate(_ arguments: inout Arguments) throws(CommandError) {
+    private func authenticate(_ arguments: inout Arguments) async throws(CommandError) {
         guard arguments.count <= 2 else { throw .syntax }
         let hasUser = arguments.count == 2
-        try authenticate(user: hasUser ? arguments.next() : nil, password: arguments.next())
-    }
-
-    private func authenticate(user: ByteString?, password: ByteString) throws(CommandError) {
-        guard user != nil || server.configuration.password != nil else {
-            throw CommandError(
-                "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
-            )
-        }
-        let isDefaultUser = user == nil || user == "default"
-        guard server.configuration.accepts(password: password), isDefaultUser else {
-            throw CommandError(code: "WRONGPASS", "invalid username-password pair or user is disabled.")
-        }
-        isAuthenticated = true
+        try await authenticate(user: hasUser ? arguments.next() : nil, password: arguments.next())
     }
 
     private func greet(_ arguments: inout Arguments) async throws {
@@ -157,7 +169,8 @@ extension Session {
         var name: ByteString?
         while let option = arguments.option() {
             switch option {
-            case "AUTH" where arguments.count >= 2: try authenticate(user: arguments.next(), password: arguments.next())
+            case "AUTH" where arguments.count >= 2:
+                try await authenticate(user: arguments.next(), password: arguments.next())
             case "SETNAME" where !arguments.isEmpty: name = try arguments.next()
             default: throw CommandError("Syntax error in HELLO option '\(arguments.all[arguments.index - 1].excerpt)'")
             }
@@ -175,7 +188,7 @@ extension Session {
         reply.field("version", ByteString(Self.redisVersion))
         reply.field("proto", number: version)
         reply.field("id", number: id)
-        reply.field("mode", server.dispatcher.hasSeveralShards ? "cluster" : "standalone")
+        reply.field("mode", server.isCluster ? "cluster" : "standalone")
         reply.field("role", "master")
         reply.string("modules")
         reply.array(0)
@@ -188,7 +201,9 @@ extension Session {
         database = 0
         reply.usesRESP3 = false
         labels["name"] = nil
-        isAuthenticated = server.configuration.password == nil
+        server.monitors[id] = nil
+        touchesKeys = true
+        logOut()
         reply.status("RESET")
     }
 

@@ -34,6 +34,8 @@ struct Pipeline {
     }
 
     private(set) var commands: [[ByteString]] = []
+    /// The ``Command`` of each of the commands.
+    private(set) var kinds: [Command] = []
     /// The place and the database of each `SELECT`.
     private var selections: [(index: Int, database: Int)] = []
     private var added = Prefix()
@@ -73,7 +75,7 @@ struct Pipeline {
             bytes += words.byteCount
             // A malformed command gets its error in its turn.
             guard commands.count == 1 || bytes < Self.bytesMax, let command = try? session.table.command(of: words),
-                add(command, words, dispatcher), commands.count < Self.commandsMax
+                session.mayRun(command, words), add(command, words, dispatcher), commands.count < Self.commandsMax
             else { break }
             next = connection.availableCommand()
         }
@@ -96,6 +98,7 @@ struct Pipeline {
             return false
         }
         added.count += 1
+        kinds.append(command)
         added.flags.formUnion(command.flags)
         if !isInTransaction { whole = added }
         if !command.isPlainRead { beforeLastReads = whole }

@@ -31,7 +31,13 @@ extension Session {
         case "UNPAUSE":
             server.pause = nil
             reply.ok()
-        // No client can turn tracking on.
+        case "TRACKING":
+            guard try arguments.choice("OFF", "ON") else {
+                throw CommandError(
+                    "The store has no client-side caching, because a cached read would not be linearizable. Turn the client's cache off."
+                )
+            }
+            reply.ok()
         case "GETREDIR": reply.integer(-1)
         case "TRACKINGINFO":
             reply.map(3)
@@ -46,8 +52,9 @@ extension Session {
             if mode == "SKIP" { skipsNextReply = !hasRepliesOff } else { hasRepliesOff = mode == "OFF" }
             if mode == "ON" { reply.ok() }
         default:
-            // The store evicts no key, and records no access.
-            _ = try arguments.choice("ON", "OFF")
+            // `NO-EVICT` concerns `maxmemory-clients`, which the store does not have.
+            let isOn = try arguments.choice("ON", "OFF")
+            if action == "NO-TOUCH" { touchesKeys = !isOn }
             reply.ok()
         }
     }
@@ -64,10 +71,11 @@ extension Session {
         "\(address?.ipAddress ?? ""):\(address?.port ?? 0)"
     }
 
+    var address: String { Self.text(of: connection.channel.remoteAddress) }
     private var age: Int { Int((ContinuousClock.now - started) / .seconds(1)) }
 
     /// The client's line in `CLIENT LIST`.
-    private var summary: String {
+    var summary: String {
         let flags =
             (subscriber.topics.isEmpty ? "" : "P") + (transaction == nil ? "" : "x")
             + (waiter?.isBlocked == true ? "b" : "")
@@ -75,12 +83,12 @@ extension Session {
             "\(kind.prefix)sub=\(subscriber.topics.count { $0.kind == kind })"
         }
         return """
-            id=\(id) addr=\(Self.text(of: connection.channel.remoteAddress)) laddr=\(Self.text(of: connection.channel.localAddress)) \
+            id=\(id) addr=\(address) laddr=\(Self.text(of: connection.channel.localAddress)) \
             fd=\(id) name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - connection.lastInput).nanoseconds / 1_000_000_000) \
             flags=\(flags.isEmpty ? "N" : flags) db=\(database) \(counts.joined(separator: " ")) \
             multi=\(transaction?.commands.count ?? -1) watch=\(watched.count) qbuf=0 qbuf-free=0 argv-mem=0 \
             multi-mem=\(connection.heldBytes) obl=0 oll=0 omem=\(connection.unsentBytes) tot-mem=\(connection.bufferedBytes) events=r \
-            cmd=\(lastCommand?.name ?? "NULL") user=default redir=-1 resp=\(reply.usesRESP3 ? 3 : 2) \
+            cmd=\(lastCommand?.name ?? "NULL") user=\(userName) redir=-1 resp=\(reply.usesRESP3 ? 3 : 2) \
             lib-name=\(labels["lib-name"] ?? "") lib-ver=\(labels["lib-ver"] ?? "")
 
             """
@@ -99,9 +107,11 @@ extension Session {
                     ids.append(try arguments.integer())
                 }
                 chosen.removeAll { !ids.contains($0.id) }
-            case "ADDR": chosen.removeAll { Self.text(of: $0.connection.channel.remoteAddress) != value.description }
+            case "ADDR": chosen.removeAll { $0.address != value.description }
             case "LADDR": chosen.removeAll { Self.text(of: $0.connection.channel.localAddress) != value.description }
-            case "USER": if value != "default" { throw CommandError("No such user '\(value.excerpt)'") }
+            case "USER":
+                guard server.users[value] != nil else { throw CommandError("No such user '\(value.excerpt)'") }
+                chosen.removeAll { $0.userName != value }
             case "MAXAGE":
                 let leastAge = value.integer ?? .max
                 chosen.removeAll { $0.age < leastAge }

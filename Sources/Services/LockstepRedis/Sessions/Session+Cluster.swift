@@ -10,9 +10,9 @@ extension Session {
         var slots: [Range<Int>] = []
     }
 
-    /// Throws while the store has only ever had one shard. Some clients switch to their cluster mode if these commands succeed.
+    /// Throws while the store has only ever had one shard, unless `cluster-enabled` is set. Some clients switch to their cluster mode if these commands succeed.
     func checkClusterMode() async throws {
-        guard !server.dispatcher.hasSeveralShards, try await server.dispatcher.runner.shardCount == 1 else { return }
+        guard !server.isCluster, try await server.dispatcher.runner.shardCount == 1 else { return }
         throw CommandError("This instance has cluster support disabled")
     }
 
@@ -24,15 +24,21 @@ extension Session {
         case "KEYSLOT": reply.integer(try arguments.next().keyPosition.slot)
         case "MYID": reply.string(ByteString(ownID))
         case "SLOTS":
-            let ranges = try await endpoints().flatMap { endpoint in endpoint.slots.map { ($0, endpoint) } }
+            let endpoints = try await endpoints()
+            // A client forgets the nodes that the reply does not name, and could then not fail over.
+            let standbys = endpoints.filter(\.slots.isEmpty)
+            let ranges = endpoints.flatMap { endpoint in endpoint.slots.map { ($0, endpoint) } }
             reply.array(ranges.count)
             for (slots, endpoint) in ranges.sorted(by: { $0.0.lowerBound < $1.0.lowerBound }) {
-                reply.array(3)
+                let listed = [endpoint] + (slots.lowerBound == 0 ? standbys : [])
+                reply.array(2 + listed.count)
                 reply.integer(slots.lowerBound)
                 reply.integer(slots.upperBound - 1)
-                reply.array(3)
-                reply.field(ByteString(endpoint.address.host), number: endpoint.address.port)
-                reply.string(ByteString(endpoint.id))
+                for endpoint in listed {
+                    reply.array(3)
+                    reply.field(ByteString(endpoint.address.host), number: endpoint.address.port)
+                    reply.string(ByteString(endpoint.id))
+                }
             }
         case "NODES":
             let lines = try await endpoints().map { endpoint in
@@ -54,7 +60,7 @@ extension Session {
     }
 
     /// Returns the 40 hexadecimal digits that clients expect as the name of a node.
-    private static func id(ofNode name: String) -> String { ByteString(name).sha1.description }
+    static func id(ofNode name: String) -> String { ByteString(name).sha1.description }
 
     /// Returns the servers of all nodes. Each shard's slots go to one of its replicas, and all nodes choose the same one.
     private func endpoints() async throws -> [Endpoint] {

@@ -16,16 +16,27 @@ extension Session {
 
     /// Answers the plain `GET` commands that come next, straight from the input.
     func answerGets() {
+        // The usual path checks rights, and shows each command to the monitors and to a slow log with a low threshold.
+        guard rights == nil, server.monitors.isEmpty,
+            server.slowLog.threshold >= ReplicaStatistics.notedNanoseconds / 1000
+        else { return }
+        let evictor = server.evictor.tracksUses && touchesKeys ? server.evictor : nil
         let reader = server.dispatcher.reader
         var count = 0
         connection.answerGets { [database] name, reply in
             guard count < Self.readsMax, reader.get(Key(name, in: database), to: &reply) else { return false }
+            evictor?.noteUse(of: name)
+            if count == 0 { commandStart = .now() }
             count += 1
             return true
         }
         reader.finish()
         noteAnswered(count)
-        if count > 0 { lastCommand = Self.get }
+        guard count > 0, let get = Self.get else { return }
+        lastCommand = get
+        let counters = server.statistics.counters(of: get, [])
+        counters.calls += count
+        counters.nanoseconds += elapsed
     }
 
     /// The fate of the first of some reads.
@@ -41,7 +52,7 @@ extension Session {
         defer { reads.removeAll(keepingCapacity: true) }
         while reads.count < Self.readsMax, let next = connection.availableCommand() {
             // A malformed command gets its error in its turn.
-            guard let command = try? table.command(of: next), command.isPlainRead else {
+            guard let command = try? table.command(of: next), command.isPlainRead, mayRun(command, next) else {
                 connection.putBack(CollectionOfOne(next))
                 break
             }
@@ -55,6 +66,9 @@ extension Session {
             reads, in: database, to: &connection.reply, bytesMax: bytesMax,
             canWait: memory.isWorthWaiting && .now() < deadline)
         noteAnswered(count)
+        let wait = elapsed
+        for (command, words) in reads.prefix(count) { noteRun(command, words, wait: wait, among: count) }
+        defer { if reader.hasFailures { server.statistics.note(reader.takeFigures()) } }
         if count < reads.count { connection.putBack(reads[max(1, count)...].map(\.words)) }
         guard count == 0, reader.hasLackedMemory, let bytesMax else { return count > 0 ? .answered : .needsQuery }
         connection.putBack(CollectionOfOne(words))
@@ -75,6 +89,7 @@ extension Session {
             guard case .success(let response) = result, response.count > 0, response.notices == nil,
                 response.scripts == nil
             else { return start(.pipeline(pipeline, Attempt(caller: caller, result: result))) }
+            server.statistics.note(response)
             finish(pipeline, with: response)
             beginTurn()
         }
@@ -100,12 +115,13 @@ extension Session {
         } catch {
             guard let error = CommandError(replyingTo: error) else { return isLeaving = true }
             pipeline.reply(with: error, to: &connection.reply)
+            server.statistics.note(error, times: pipeline.commands.count)
             database = pipeline.database(after: pipeline.commands.count) ?? database
         }
     }
 
     func noteAnswered(_ count: Int) {
-        server.commandCount += count
+
         separateCount = max(0, separateCount - count)
         unmixedCount = max(0, unmixedCount - count)
     }
@@ -113,7 +129,13 @@ extension Session {
     private func finish(_ pipeline: Pipeline, with response: Response, _ receivers: [Topic: Int] = [:]) {
         if response.count < pipeline.commands.count { connection.putBack(pipeline.commands[response.count...]) }
         noteAnswered(response.count)
-        database = pipeline.database(after: response.count) ?? database
+        let wait = elapsed
+        for index in 0..<response.count {
+            noteRun(pipeline.kinds[index], pipeline.commands[index], wait: wait, among: response.count)
+            if pipeline.kinds[index].flags.contains(.atNode) {
+                database = pipeline.database(after: index + 1) ?? database
+            }
+        }
         noteWatched(response.watched ?? [])
         var start = 0
         for publication in response.publications ?? [] {

@@ -11,7 +11,8 @@ extension Session {
         while !connection.isMuted, let next = connection.availableCommand() {
             bytes += next.byteCount
             // A malformed command is put back, and gets its error in its turn.
-            guard bytes < Self.publishedBytesMax, (try? table.command(of: next)) === command else {
+            guard bytes < Self.publishedBytesMax, (try? table.command(of: next)) === command, mayRun(command, next)
+            else {
                 connection.putBack(CollectionOfOne(next))
                 break
             }
@@ -20,6 +21,7 @@ extension Session {
         let posts = commands.map {
             Broadcasts.Post.notice(.message($0[2], channel: $0[1], isSharded: command.name == "spublish"))
         }
+        for words in commands.dropFirst() { noteRun(command, words, wait: 0) }
         let former = exchange(&subscriber.holdsMessages, with: true)
         await answering(posts.count) {
             for count in try await server.broadcaster.post(posts, for: connection) { reply.integer(count) }
@@ -33,7 +35,9 @@ extension Session {
             names.isEmpty
             ? subscriber.topics.filter { $0.kind == kind }.sorted() : names.map { Topic(kind: kind, name: $0) }
         // Redis counts shard channels apart from channels and patterns.
-        var count = subscriber.topics.count { ($0.kind == .shardChannel) == (kind == .shardChannel) }
+        var count =
+            kind == .shardChannel
+            ? subscriber.shardChannelCount : subscriber.topics.count - subscriber.shardChannelCount
         var confirmations = Reply(usesRESP3: reply.usesRESP3)
         for topic in topics.isEmpty ? [nil] : topics as [Topic?] {
             if let topic, subscriber.topics.contains(topic) != adding {

@@ -3,6 +3,7 @@ import Lockstep
 import LockstepServing
 import LockstepShards
 import LockstepStore
+import Synchronization
 
 // `INFO`, `CONFIG` and `COMMAND`.
 extension Session {
@@ -14,30 +15,45 @@ extension Session {
     func describeServer(_ arguments: inout Arguments) async throws {
         let names = arguments.rest().map { $0.excerpt.lowercased() }
         var text = ""
+        server.statistics.note(server.dispatcher.reader.takeFigures())
         for section in [
-            "Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Cluster", "Lockstep",
+            "Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Commandstats", "Errorstats",
+            "Cluster", "Lockstep",
             "Keyspace",
         ] {
-            guard
-                names.isEmpty || names.contains(where: ["all", "default", "everything", section.lowercased()].contains)
-            else { continue }
-            let lines =
-                section == "Keyspace"
-                ? await databaseLines() : await fields(of: section).map { "\($0):\($1)" }
+            let isDefault = section != "Commandstats" && (names.isEmpty || names.contains("default"))
+            guard isDefault || names.contains(where: ["all", "everything", section.lowercased()].contains) else {
+                continue
+            }
+            let lines = await lines(of: section)
             text += (text.isEmpty ? "" : "\r\n") + (["# \(section)"] + lines).map { $0 + "\r\n" }.joined()
         }
         reply.text(text)
     }
 
+    private func lines(of section: String) async -> [String] {
+        switch section {
+        case "Keyspace": await databaseLines()
+        case "Errorstats": server.statistics.errors.map { "errorstat_\($0):count=\($1)" }.sorted()
+        case "Commandstats":
+            server.statistics.commands.map { name, counters in
+                let mean = Double(counters.nanoseconds / max(1, counters.calls) / 10) / 100
+                return
+                    "cmdstat_\(name):calls=\(counters.calls),usec=\(counters.nanoseconds / 1000),usec_per_call=\(mean),rejected_calls=\(counters.rejectedCalls),failed_calls=\(counters.failedCalls)"
+            }.sorted()
+        default: await fields(of: section).map { "\($0):\($1)" }
+        }
+    }
+
     private func fields(of section: String) async -> KeyValuePairs<String, any CustomStringConvertible> {
         let sessions = server.sessions.values
-        let hasShards = server.dispatcher.hasSeveralShards
+
         switch section {
         case "Server":
             let seconds = Int((ContinuousClock.now - server.started) / .seconds(1))
             return [
                 "redis_version": Self.redisVersion, "server_name": "lockstep",
-                "redis_mode": hasShards ? "cluster" : "standalone",
+                "redis_mode": server.isCluster ? "cluster" : "standalone",
                 "os": "Linux", "arch_bits": Int.bitWidth, "process_id": getpid(), "run_id": server.runID,
                 "tcp_port": server.port,
                 "uptime_in_seconds": seconds,
@@ -57,14 +73,20 @@ extension Session {
         case "Memory":
             var usage = rusage()
             getrusage(RUSAGE_SELF.rawValue, &usage)
-            let (used, limit) = await server.node.memory
+            let (resident, limit) = await server.node.memory
+            let used = min(resident, await Evictor.liveBytes)
+            let libraries = server.settings.current.libraries
             let peak = 1024 * usage.ru_maxrss
             return [
-                "used_memory": used, "used_memory_human": "\(used >> 20)M", "used_memory_rss": used,
+                "used_memory": used, "used_memory_human": "\(used >> 20)M", "used_memory_rss": resident,
                 "used_memory_peak": max(used, peak),
                 "used_memory_peak_human": "\(max(used, peak) >> 20)M", "maxmemory": limit ?? 0,
-                "maxmemory_policy": "noeviction",
-                "mem_allocator": "libc",
+                "maxmemory_policy": server.settings[.maxmemoryPolicy], "mem_allocator": "libc",
+                "mem_fragmentation_ratio": Double(100 * resident / max(1, used)) / 100,
+                "mem_fragmentation_bytes": resident - used,
+                "mem_clients_normal": sessions.reduce(0) { $0 + $1.connection.bufferedBytes },
+                "number_of_libraries": libraries.count,
+                "number_of_functions": libraries.reduce(0) { $0 + $1.functions.count },
             ]
         case "Persistence":
             return [
@@ -72,9 +94,20 @@ extension Session {
                 "aof_enabled": server.dispatcher.runner.isDurable ? 1 : 0,
             ]
         case "Stats":
+            let statistics = server.statistics
+            let denials = server.accessLog.counts
             return [
-                "total_connections_received": server.connectionCount, "total_commands_processed": server.commandCount,
-                "evicted_keys": 0,
+                "total_connections_received": server.connectionCount,
+                "total_commands_processed": statistics.commands.values.reduce(0) { $0 + $1.calls },
+                "total_net_input_bytes": Connection.traffic.input, "total_net_output_bytes": Connection.traffic.output,
+                "rejected_connections": statistics.rejectedConnections,
+                "expired_keys": server.namespace.statistics.expiredKeys.load(ordering: .relaxed),
+                "evicted_keys": server.namespace.statistics.evictedKeys.load(ordering: .relaxed),
+                "keyspace_hits": statistics.hits, "keyspace_misses": statistics.misses,
+                "pubsub_channels": server.subscribers.channelCount, "pubsub_patterns": server.subscribers.patternCount,
+                "total_error_replies": statistics.errors.values.reduce(0, +),
+                "acl_access_denied_auth": denials["auth"] ?? 0, "acl_access_denied_cmd": denials["command"] ?? 0,
+                "acl_access_denied_key": denials["key"] ?? 0, "acl_access_denied_channel": denials["channel"] ?? 0,
             ]
         case "Replication": return ["role": "master", "connected_slaves": 0]
         case "CPU":
@@ -82,13 +115,14 @@ extension Session {
             getrusage(RUSAGE_SELF.rawValue, &usage)
             let seconds = { (time: timeval) in Double(time.tv_sec * 1000 + time.tv_usec / 1000) / 1000 }
             return ["used_cpu_sys": seconds(usage.ru_stime), "used_cpu_user": seconds(usage.ru_utime)]
-        case "Cluster": return ["cluster_enabled": hasShards ? 1 : 0]
+        case "Cluster": return ["cluster_enabled": server.isCluster ? 1 : 0]
         default:
             let report = await server.node.report()
             return [
                 "lockstep_cluster": report.cluster, "lockstep_node": report.node, "lockstep_view": report.view ?? 0,
                 "lockstep_members": report.members.count, "lockstep_ready": report.notReady == nil ? 1 : 0,
                 "lockstep_shards": server.dispatcher.activeShards.count,
+                "lockstep_importing": server.settings.current.importer == nil ? 0 : 1,
             ]
         }
     }
@@ -142,15 +176,14 @@ extension Session {
     private var fixedParameters: [String: String] {
         get async {
             [
-                "maxmemory": "\(await server.node.memory.limit ?? 0)", "maxmemory-policy": "noeviction",
+                "maxmemory": "\(await server.node.memory.limit ?? 0)",
                 "databases": "\(Key.databaseCount)",
                 "appendonly": server.dispatcher.runner.isDurable ? "yes" : "no", "appendfsync": "always", "save": "",
                 "timeout": "0",
-                "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "latency-monitor-threshold": "0",
+                "latency-monitor-threshold": "0",
                 "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
                 "proto-max-bulk-len": "\(CommandRunner.argumentBytesMax)",
-                "cluster-enabled": server.dispatcher.hasSeveralShards ? "yes" : "no",
-            ]
+            ].merging(server.dispatcher.hasSeveralShards ? [Parameter.clusterEnabled.rawValue: "yes"] : [:]) { $1 }
         }
     }
 
@@ -160,34 +193,61 @@ extension Session {
         switch action {
         case "GET":
             let patterns = arguments.rest().map { Glob(ByteString($0.excerpt.lowercased())) }
-            let all = Self.tuning.merging(server.tuning) { $1 }.merging(fixed) { $1 }
+            await server.settings.refresh()
+            let all = Self.tuning.merging(server.tuning) { $1 }.merging(
+                Parameter.allCases.map { ($0.rawValue, server.settings[$0]) }
+            ) { $1 }.merging(fixed) { $1 }
             let chosen = all.filter { name, _ in patterns.contains { $0.matches(ByteString(name)) } }.sorted(by: <)
             reply.map(chosen.count)
             for (name, value) in chosen { reply.field(ByteString(name), ByteString(value)) }
         case "SET":
             var changed = server.tuning
+            var shared: [Parameter: String] = [:]
             while !arguments.isEmpty {
                 let name = try arguments.next().excerpt.lowercased()
                 let value = try arguments.next().excerpt
-                guard Self.tuning[name] != nil || fixed[name] == value else {
-                    throw CommandError(
-                        "CONFIG SET failed (possibly related to argument '\(name)') - Lockstep's store cannot change it: see docs/store/commands.md."
-                    )
+                if let parameter = Parameter(rawValue: name), fixed[name] == nil {
+                    shared[parameter] = try parameter.normalize(value)
+                } else if Self.tuning[name] != nil {
+                    changed[name] = value
+                } else if fixed[name] != value {
+                    throw CommandError.configSet(name, "Lockstep's store cannot change it: see docs/store/commands.md.")
                 }
-                changed[name] = value
             }
+            if !shared.isEmpty { try await set(shared) }
             server.tuning = changed
             reply.ok()
         default:
-            server.commandCount = 0
+            _ = server.dispatcher.reader.takeFigures()
+            server.statistics = Statistics()
+            server.namespace.statistics.expiredKeys.store(0, ordering: .relaxed)
+            server.namespace.statistics.evictedKeys.store(0, ordering: .relaxed)
+            Connection.traffic = (0, 0)
             reply.ok()
+        }
+    }
+
+    private func set(_ parameters: [Parameter: String]) async throws {
+        if let policy = parameters[.maxmemoryPolicy], policy != Evictor.Policy.noeviction.rawValue,
+            server.evictor.limit == nil
+        {
+            throw CommandError.configSet(
+                Parameter.maxmemoryPolicy.rawValue,
+                "Eviction needs keys in memory, and LOCKSTEP_MEMORY_LIMIT_BYTES or a container's limit.")
+        }
+        try await server.settings.change { settings in
+            for (parameter, value) in parameters { settings.parameters[parameter.rawValue] = value }
+            guard let classes = parameters[.notifyKeyspaceEvents]?.replacing("A", with: Parameter.usualEventClasses)
+            else { return }
+            settings.notifications =
+                classes.isEmpty ? nil : Notifications(classes: classes, receiver: server.broadcaster.receiver)
         }
     }
 
     // MARK: - COMMAND
 
     func describeCommands(_ arguments: inout Arguments) throws {
-        let all = Command.all + NodeCommands.all
+        let all = NodeCommands.known
         let action = arguments.isEmpty ? "INFO" : try arguments.next().uppercased
         switch action {
         case "COUNT": reply.integer(all.count)

@@ -7,8 +7,14 @@ import NIOCore
 // in different shards.
 extension Session {
     func request(_ commands: [[ByteString]]) -> Request {
+        let bytesMax = server.replyMemory.remoteBytesMax(fromEachOf: 1)
+        var commands = commands
+        DumpPayload.decode(in: &commands, bytesMax: bytesMax)
         var request = Request(commands, database: database, usesRESP3: reply.usesRESP3)
-        request.limitReads(to: server.replyMemory.remoteBytesMax(fromEachOf: 1))
+        request.limitReads(to: bytesMax)
+        if let rights, commands.contains(where: { table.command(named: $0[0])?.runsScript == true }) {
+            request.rights = rights
+        }
         return request
     }
 
@@ -154,6 +160,8 @@ extension Session {
             server.broadcaster.postInBackground([.wakeAll])
             throw error
         }
+        server.statistics.note(response)
+        if let denial = response.denial { log(denial, context: "lua") }
         // The commands have run, so no failure from here on may take their replies.
         if let notices = response.notices, !notices.isEmpty {
             do {
@@ -235,7 +243,8 @@ extension Session {
 
     private func runBlocking(_ command: Command, _ words: [ByteString], awaiting kind: ValueKind) async throws {
         let waiter = server.waiters.add(
-            for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
+            for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }),
+            .init(kind: kind, group: command.consumerGroup(in: words)))
         self.waiter = waiter
         defer { server.waiters.remove(self.waiter.take() ?? waiter) }
         let writes = command.flags.contains(.write)
@@ -243,6 +252,7 @@ extension Session {
         var request = request([words])
         var asUpdate = writes
         while true {
+            try checkRights(to: command, words)
             waiter.isWoken = false
             waiter.signal.isPending = false
             let route = server.dispatcher.route(for: command.positions(in: words))
@@ -256,7 +266,8 @@ extension Session {
             if asUpdate {
                 waiter.isBlocked = true
                 await wait(
-                    for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
+                    for: waiter,
+                    until: min(end, response.expiresIn.map { .now() + TimeAmount(clampingMilliseconds: $0) } ?? end))
                 if connection.hasEnded { throw CancellationError() }
                 if waiter.interruption == .error {
                     throw CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK")
@@ -271,11 +282,15 @@ extension Session {
     }
 
     private func wait(for waiter: Waiters.Waiter, until time: NIODeadline) async {
-        guard !waiter.isWoken, waiter.interruption == nil, !connection.hasEnded else { return }
-        let alarm = RedisLoop.schedule(at: time) { waiter.signal.send() }
-        connection.onEnd = { waiter.signal.send() }
-        await waiter.signal.wait()
-        connection.onEnd = nil
-        alarm.cancel()
+        let interval = TimeAmount.milliseconds(Int64(Response.Stop.renewalMilliseconds))
+        while !waiter.isWoken, waiter.interruption == nil, !connection.hasEnded, .now() < time {
+            let renewal = NIODeadline.now() + interval
+            let alarm = RedisLoop.schedule(at: min(time, renewal)) { waiter.signal.send() }
+            connection.onEnd = { waiter.signal.send() }
+            await waiter.signal.wait()
+            connection.onEnd = nil
+            alarm.cancel()
+            if .now() >= renewal { server.waiters.renew(waiter, every: interval) }
+        }
     }
 }

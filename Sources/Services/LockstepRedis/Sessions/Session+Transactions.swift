@@ -7,7 +7,7 @@ extension Session {
     }
 
     func enqueue(_ command: Command, _ words: [ByteString]) throws(CommandError) {
-        guard !["multi", "watch", "save"].contains(command.name) else {
+        guard !["multi", "watch", "save", "sync", "monitor"].contains(command.name) else {
             transaction?.isAborted = true
             throw CommandError("Command '\(command.name)' not allowed inside a transaction")
         }
@@ -28,7 +28,7 @@ extension Session {
 
     func endTransaction() {
         transaction = nil
-        watched = []
+        if !watched.isEmpty { server.endedWatches.add(exchange(&watched, with: [])) }
         connection.heldBytes = 0
     }
 
@@ -41,7 +41,13 @@ extension Session {
         var request = request(transaction.commands.filter { runsInShard($0.command) }.map(\.words))
         request.watched = watched
         let onlyReads = watched.isEmpty && transaction.commands.allSatisfy(\.command.isPlainRead)
+        // The marks of the watched keys must outlast the transaction.
+        let ended = exchange(&watched, with: [])
+        defer { server.endedWatches.add(ended) }
+        // The rights may have changed since the commands were queued.
+        let permission = Result { for (command, words) in transaction.commands { try checkRights(to: command, words) } }
         endTransaction()
+        try permission.get()
         guard !transaction.isAborted else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
@@ -54,12 +60,18 @@ extension Session {
         var ranges = zip([0] + ends, ends).map { $0..<$1 }.makeIterator()
         subscriber.holdsMessages = true
         reply.array(transaction.commands.count)
+        let wait = elapsed
         for (command, words) in transaction.commands {
+            noteRun(command, words, wait: wait, among: transaction.commands.count)
             let range = runsInShard(command) ? ranges.next() : nil
             if command.flags.isSuperset(of: [.atNode, .publishes]) {
                 reply.integer(receivers[Topic(channel: words[1], isSharded: command.name == "spublish")] ?? 0)
             } else if command.flags.contains(.atNode) {
-                await answering { try await runAtNode(command, words) }
+                await answering {
+                    // An `AUTH` of this transaction may have changed the user.
+                    try checkRights(to: command, words)
+                    try await runAtNode(command, words)
+                }
             } else {
                 reply.bytes += response.replies[range ?? 0..<0]
             }

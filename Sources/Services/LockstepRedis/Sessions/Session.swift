@@ -33,7 +33,7 @@ final class Session {
     private static let turnTime = TimeAmount.milliseconds(1)
     /// The size of the replies that are sent although further commands wait.
     private static let unflushedBytesMax = 1 << 16
-    private static let table = CommandTable(Command.all + NodeCommands.all)
+    private static let table = CommandTable(NodeCommands.known)
 
     let id: Int
     let connection: Connection
@@ -42,6 +42,14 @@ final class Session {
     let started = ContinuousClock.now
     @exclusivity(unchecked) var table = Session.table
     var database = 0
+    var userName = User.defaultName
+    var isDeletingUsers = false
+    /// False after `CLIENT NO-TOUCH ON`.
+    var touchesKeys = true
+    /// True after `REPLCONF rdb-only 1`.
+    var wantsOnlyDump = false
+    /// The time at which the present commands have begun.
+    @exclusivity(unchecked) var commandStart = NIODeadline.now()
     /// The values of `CLIENT SETNAME` and `CLIENT SETINFO`, by their names in `CLIENT LIST`.
     var labels: [String: String] = [:]
     @exclusivity(unchecked) var lastCommand: Command?
@@ -71,7 +79,7 @@ final class Session {
         self.server = server
         subscriber = Subscribers.Subscriber(connection)
         self.connection = connection
-        isAuthenticated = server.configuration.password == nil
+        logOut()
     }
 
     var reply: Reply {
@@ -87,14 +95,17 @@ final class Session {
     /// Serves the client until it leaves.
     func begin() {
         if !isAuthenticated {
-            loginAlarm = RedisLoop.schedule(at: .now() + PortConfiguration.loginTimeout) { self.connection.close() }
+            loginAlarm = RedisLoop.schedule(at: .now() + PortConfiguration.loginTimeout) {
+                if !self.isAuthenticated { self.connection.close() }
+            }
         }
         connection.onInput = { if self.activity == .idle { self.beginTurn() } }
     }
 
     /// Serves the commands that have arrived. No command may be running.
     func beginTurn() {
-        turnEnd = .now() + Self.turnTime
+        commandStart = .now()
+        turnEnd = commandStart + Self.turnTime
         if let work = serveUntilTaskIsNeeded() { start(work) }
     }
 
@@ -118,8 +129,10 @@ final class Session {
     private func serveUntilTaskIsNeeded() -> Work? {
         activity = .serving
         while let words = nextCommandOfTurn() {
-            // A malformed command gets its error in the task.
-            guard isInUsualMode, let command = try? table.command(of: words) else { return .command(words) }
+            // A malformed or forbidden command gets its error in the task.
+            guard isInUsualMode, let command = try? table.command(of: words), mayRun(command, words) else {
+                return .command(words)
+            }
             lastCommand = command
             switch command.isPlainRead ? answerReads(beginningWith: command, words) : .needsQuery {
             case .answered: continue
@@ -144,8 +157,9 @@ final class Session {
         if isInUsualMode, !isLeaving { answerGets() }
         if connection.reply.bytes.count > Self.unflushedBytesMax { connection.flush() }
         switch isLeaving ? .end : connection.nextInput() {
-        case .command(let words) where .now() < turnEnd: return words
         case .command(let words):
+            commandStart = .now()
+            if commandStart < turnEnd { return words }
             connection.putBack(CollectionOfOne(words))
             RedisLoop.afterReadingSockets { self.beginTurn() }
         case .nothingYet:
@@ -160,6 +174,7 @@ final class Session {
     private func end() {
         activity = .ended
         connection.onInput = nil
+        endTransaction()
         RedisLoop.start { [self] in
             await unsubscribeFromAll()
             await connection.finish()
@@ -200,6 +215,7 @@ final class Session {
         } catch {
             guard let error = CommandError(replyingTo: error) else { return isLeaving = true }
             for _ in 0..<count { reply.error(error) }
+            server.statistics.note(error, times: count)
         }
     }
 
@@ -215,13 +231,15 @@ final class Session {
             throw CommandError(
                 code: "EXECABORT", "Transaction discarded because of: \(error.text.drop { $0 != " " }.dropFirst())")
         }
-        lastCommand = command
         if transaction != nil, !["exec", "discard", "quit", "reset"].contains(command.name) {
-            try enqueue(command, words)
-        } else if command.flags.contains(.atNode) {
-            try await runAtNode(command, words)
-        } else {
-            try await runInShards(command, words)
+            return try enqueue(command, words)
+        }
+        defer { noteRun(command, words, wait: elapsed) }
+        do {
+            try await command.flags.contains(.atNode) ? runAtNode(command, words) : runInShards(command, words)
+        } catch {
+            server.statistics.counters(of: command, words).failedCalls += 1
+            throw error
         }
     }
 
@@ -232,8 +250,23 @@ final class Session {
         } catch {
             throw NodeCommands.absent.contains(words[0].excerpt.lowercased()) ? .absent(words[0].excerpt) : error
         }
-        guard isAuthenticated || ["auth", "hello", "quit", "reset"].contains(command.name) else {
-            throw CommandError(code: "NOAUTH", "Authentication required.")
+        lastCommand = command
+        do {
+            try checkAdmission(of: command, words)
+        } catch {
+            server.statistics.counters(of: command, words).rejectedCalls += 1
+            throw error
+        }
+        return command
+    }
+
+    private func checkAdmission(of command: Command, _ words: [ByteString]) throws(CommandError) {
+        guard server.settings.areKnown else {
+            throw CommandError(code: "LOADING", "This node has not read the users yet, because no shard is in service.")
+        }
+        if !["auth", "hello", "quit", "reset"].contains(command.name) {
+            guard isAuthenticated else { throw CommandError(code: "NOAUTH", "Authentication required.") }
+            try checkRights(to: command, words)
         }
         guard
             !isInSubscribedMode || command.name.hasSuffix("subscribe")
@@ -243,7 +276,6 @@ final class Session {
                 "Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
             )
         }
-        return command
     }
 
     /// True if the client reads only messages. In RESP3 a subscriber may send any command.
@@ -254,7 +286,9 @@ extension CommandError {
     /// Creates the reply for any error. Returns nil if the client has given up or the node is leaving: a client that finds its connection
     /// closed tries another node.
     init?(replyingTo error: any Error) {
-        guard let reply = error as? CommandError ?? (error as? LockstepError).flatMap({ CommandError($0) }) else {
+        let ofDump = (error as? DumpError).map { CommandError($0.description) }
+        guard let reply = error as? CommandError ?? ofDump ?? (error as? LockstepError).flatMap({ CommandError($0) })
+        else {
             return nil
         }
         self = reply

@@ -46,23 +46,25 @@ package final class Command: Sendable {
     /// The number of words, counting the name; negative for a least number.
     package let arity: Int
     /// The arity of each subcommand, by its name in upper case; empty for a command without subcommands.
-    let subcommands: [ByteString: Int]
+    package let subcommands: [ByteString: Int]
     package let flags: Flags
     package let keys: Keys
     /// The kind of value for which the command may block; nil if it never blocks.
     package let awaits: ValueKind?
+    /// The first level of ``StoreShard`` that has the command.
+    let level: Int
     let run: @Sendable (Interpreter) throws -> Void
 
     init(
         _ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .first, awaits: ValueKind? = nil,
-        subcommands: [ByteString: Int] = [:],
-        run: @escaping @Sendable (Interpreter) throws -> Void
+        subcommands: [ByteString: Int] = [:], level: Int = 1, run: @escaping @Sendable (Interpreter) throws -> Void
     ) {
         self.name = name
         self.arity = arity
         self.flags = flags
         self.keys = keys
         self.awaits = awaits
+        self.level = level
         self.run = run
         self.subcommands = subcommands
     }
@@ -75,6 +77,7 @@ package final class Command: Sendable {
     /// The commands that a shard runs.
     package static let all = [
         strings, bitmaps, generic, hashes, lists, sets, sortedSets, locations, streams, consumerGroups, scripting,
+        dumps,
     ]
     .flatMap(\.self)
 
@@ -82,6 +85,9 @@ package final class Command: Sendable {
     package var joinsPipelines: Bool {
         awaits == nil && subcommands.isEmpty && !flags.contains(.atNode) && !flags.contains(.allKeys)
     }
+
+    /// True for `EVAL`, `FCALL` and their relatives.
+    package var runsScript: Bool { flags.isSuperset(of: [.publishes, .undeclaredKeys]) }
 
     /// True if the command uses no state but that of ``keys(in:)``.
     var declaresAllKeys: Bool { !flags.contains(.allKeys) && !flags.contains(.undeclaredKeys) }
@@ -91,6 +97,11 @@ package final class Command: Sendable {
 
     /// True if the node of the client can run the command on copies of its entries.
     package var isPlainRead: Bool { usesOnlyItsEntries && !flags.contains(.write) && joinsPipelines }
+
+    /// Returns the name together with that of a subcommand, as in `client|kill`.
+    package func fullName(in words: [ByteString]) -> String {
+        subcommands.isEmpty || words.count < 2 ? name : "\(name)|\(words[1].excerpt.lowercased())"
+    }
 
     /// Returns the database that the command selects; nil unless the command is a valid `SELECT`.
     package func selectedDatabase(in words: [ByteString]) -> Int? {
@@ -107,7 +118,7 @@ package final class Command: Sendable {
         guard let arity = subcommands[words[1].uppercased] else {
             throw CommandError("unknown subcommand '\(words[1].excerpt)'. Try \(name.uppercased()) HELP.")
         }
-        guard fits(arity) else { throw .arity(of: "\(name)|\(words[1].excerpt.lowercased())") }
+        guard fits(arity) else { throw .arity(of: fullName(in: words)) }
     }
 
     /// Returns the keys among the words of the command, which must have its arity. A malformed command may have none.
@@ -135,6 +146,12 @@ package final class Command: Sendable {
         if case .range(1, 2, _) = keys { [arguments[1]] } else { keys(in: arguments) }
     }
 
+    /// Returns the group for which a command reads; nil unless the command is a valid `XREADGROUP`.
+    package func consumerGroup(in words: [ByteString]) -> ByteString? {
+        // A malformed command gets its error when it runs.
+        awaits == .stream ? (try? StreamRead(words))?.reader?.group : nil
+    }
+
     /// Returns the positions that decide in which shard the command runs.
     package func positions(in arguments: [ByteString]) -> [KeyPosition] {
         guard name == "scan" else { return keys(in: arguments).map(\.keyPosition) }
@@ -149,6 +166,8 @@ package struct CommandTable: Sendable {
     private static let nameBytesMax = 32
 
     private let commands: [ByteString: Command]
+    /// The commands of higher levels are unknown, as they are to the release of this level.
+    var level = Int.max
     /// The last result. Most clients repeat their commands, and a comparison is cheaper than a hash.
     private var last: (name: ByteString, command: Command?) = ("", nil)
 
@@ -170,6 +189,6 @@ package struct CommandTable: Sendable {
     package mutating func command(named name: ByteString) -> Command? {
         guard name.count <= Self.nameBytesMax else { return nil }
         if name != last.name { last = (name, commands[name.uppercased]) }
-        return last.command
+        return last.command.flatMap { $0.level <= level ? $0 : nil }
     }
 }

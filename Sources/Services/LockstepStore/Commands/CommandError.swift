@@ -1,10 +1,12 @@
 /// The error reply of a command. The texts are Valkey's, because clients and their tests match them.
-package struct CommandError: Error, Equatable {
+package struct CommandError: Error, Equatable, CustomStringConvertible {
     /// The reply without its leading minus: a code in capitals, and a message.
     package let text: String
     /// True if a valid command has met a limit of the store or a rule of shards. A client cannot always foresee that, so the whole
     /// transaction or script is undone.
     private(set) var isLimit = false
+
+    package var description: String { text }
 
     init(text: String) { self.text = text }
 
@@ -34,6 +36,9 @@ package struct CommandError: Error, Equatable {
 
     static let diskNearlyFull = limit(
         code: "OOM", "command not allowed while a disk is nearly full. Delete data, or make room.")
+    package static let importRunning = limit(
+        code: "READONLY",
+        "An import is filling the store. Finish it with `lockstep store import`, and --cutover or --stop.")
     static let outOfMemory = limit(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
     static let stringTooLong = limit("string exceeds maximum allowed size (proto-max-bulk-len)")
     static let replyTooLong = limit(

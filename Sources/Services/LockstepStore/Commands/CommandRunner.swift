@@ -24,6 +24,12 @@ package struct CommandRunner: Sendable {
             return try await handle.pipeline.free(requests.map { $0.withoutGrowth(after: refusal) })
         }
 
+        package func evictionCandidates(needingDeadline: Bool) async throws -> [EvictionCandidate] {
+            try await handle.reading(.local).evictionCandidates(needingDeadline: needingDeadline, Reading())
+        }
+
+        package func evict(_ candidates: [EvictionCandidate]) async throws { try await handle.evict(candidates) }
+
         /// Runs requests as one linearizable query.
         package nonisolated(nonsending) func read(_ requests: [Request]) async throws -> [Response] {
             try await handle.reading(.leased).read(requests, Reading())

@@ -36,7 +36,15 @@ extension Interpreter {
     ) throws -> Result {
         try keys.change(key, Stream.self) { stream in
             guard var group = stream.groups.removeValue(forKey: name) else { throw missing() }
-            defer { stream.groups[name] = group }
+            let consumerCount = group.consumers.count
+            defer {
+                stream.groups[name] = group
+                if group.consumers.count != consumerCount {
+                    keys.notify(
+                        (group.consumers.count > consumerCount ? "xgroup-createconsumer" : "xgroup-delconsumer", "t"),
+                        of: Key(key, in: keys.database))
+                }
+            }
             return try body(&group, stream)
         }
     }
@@ -86,6 +94,7 @@ extension Interpreter {
             try changeGroup(name, of: key, or: .noGroup(name, of: key)) { group, stream in
                 try change(&group, of: stream, by: action, operand, readCount: readCount)
             }
+            if action == "SETID" { keys.ensureEvent(of: key) }
         }
     }
 
@@ -192,12 +201,17 @@ extension Interpreter {
         let end = try StreamID(bound: last, isEnd: true)
         let consumer = arguments.isEmpty ? nil : try arguments.next()
         var chosen: [(key: StreamID, value: ConsumerGroup.Pending)] = []
-        for entry in try group().pending.range(start, through: end) {
-            guard chosen.count < count else { break }
-            let hasWantedConsumer = consumer == nil || consumer == entry.value.consumer
-            if hasWantedConsumer, idleTime(entry.value) >= idle {
-                chosen.append(entry)
+        let all = try group().pending
+        func choose(among entries: Slice<ReplicatedSortedMap<StreamID, some Any>>) {
+            for (id, _) in entries {
+                guard chosen.count < count else { break }
+                if let pending = all[id], idleTime(pending) >= idle { chosen.append((id, pending)) }
             }
+        }
+        if let consumer {
+            choose(among: (try group().consumers[consumer]?.pending ?? [:]).range(start, through: end))
+        } else {
+            choose(among: all.range(start, through: end))
         }
         reply.array(chosen.count)
         for (id, pending) in chosen {

@@ -44,7 +44,9 @@ extension Interpreter {
         let key = try arguments.next()
         let words = arguments.rest()
         guard words.count.isMultiple(of: 2) else { throw CommandError.arity(of: arguments.commandName) }
-        return try keys.change(key, HashValue.self) { hash in words.pairs.count { hash.set($0, to: $1) } }
+        let count = try keys.change(key, HashValue.self) { hash in words.pairs.count { hash.set($0, to: $1) } }
+        keys.ensureEvent(of: key)
+        return count
     }
 
     fileprivate func setFieldsAndConfirm() throws {
@@ -156,7 +158,7 @@ extension Interpreter {
 
     /// Sets the deadline of a field that exists. A deadline that has passed removes the field.
     private func expire(_ field: ByteString, of hash: inout HashValue, at deadline: Int?) {
-        if let deadline, deadline <= keys.now { hash.remove(field) } else { hash.setDeadline(deadline, of: field) }
+        if let deadline, keys.hasPassed(deadline) { hash.remove(field) } else { hash.setDeadline(deadline, of: field) }
     }
 
     fileprivate func expireFields(_ form: DeadlineForm) throws {

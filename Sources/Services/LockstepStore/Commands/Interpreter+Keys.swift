@@ -35,6 +35,7 @@ extension Command {
         },
         Command("flushdb", -1, [.write, .allKeys], keys: .none) { try $0.flush([$0.keys.database]) },
         Command("flushall", -1, [.write, .allKeys], keys: .none) { try $0.flush(Array(0..<Key.databaseCount)) },
+        Command("swapdb", 3, [.write, .undeclaredKeys], keys: .none, level: 5) { try $0.swapDatabases() },
         Command("info", -1, [.allKeys, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
     ]
 }
@@ -152,7 +153,7 @@ extension Interpreter {
 
     fileprivate func watch() throws {
         let watched = try arguments.rest().map {
-            WatchedKey(key: Key($0, in: keys.database), version: try keys.watch($0))
+            try keys.watch($0, isCounted: level >= 5)
         }
         response.watched = (response.watched ?? []) + watched
         reply.ok()
@@ -165,19 +166,7 @@ extension Interpreter {
         if arguments.accept("SAMPLES") { _ = try arguments.integer(atLeast: 0, or: .syntax) }
         try arguments.finish()
         guard let value = try keys.entry(key)?.value else { return reply.null() }
-        // The estimate comes from the first elements, each with the memory that it takes beside its bytes.
-        let sampled = 16
-        let sample: [Int] =
-            switch value {
-            case .string, .pages: [1]
-            case .list(let list): list.prefix(sampled).map { 40 + $0.count }
-            case .set(let set): set.numbers.prefix(sampled).map { 64 + $0.key.count }
-            case .hash(let hash): hash.fields.prefix(sampled).map { 88 + $0.key.count + $0.value.value.count }
-            case .sortedSet(let set): set.scores.prefix(sampled).map { 112 + $0.key.count }
-            case .stream(let stream):
-                stream.entries.prefix(sampled).map { $0.value.strings.reduce(80) { $0 + 24 + $1.count } }
-            }
-        reply.integer(96 + key.count + sample.reduce(0, +) * value.count / max(1, sample.count))
+        reply.integer(key.count + value.estimatedBytes(allowingForPacking: level >= 5))
     }
 
     // MARK: - Deadlines
@@ -262,6 +251,15 @@ extension Interpreter {
         let index = indices.lowerBound.advanced(by: randomNumber(below: indices.count))
         guard level >= 4 else { return reply.string(keys.liveKey(from: index, in: slots)) }
         reply.string(keys.liveKey(near: index, in: slots, random: randomNumber(below:)))
+    }
+
+    fileprivate func swapDatabases() throws {
+        guard arguments.all[1].integer != nil else { throw CommandError("invalid first DB index") }
+        guard arguments.all[2].integer != nil else { throw CommandError("invalid second DB index") }
+        let (one, other) = try (arguments.database(), arguments.database())
+        guard local.containsAll else { throw CommandError.limit("SWAPDB needs a store with one shard. Use MOVE.") }
+        if one != other { try keys.swapDatabases(one, other) }
+        reply.ok()
     }
 
     fileprivate func flush(_ databases: [Int]) throws {

@@ -181,6 +181,7 @@ extension Interpreter {
             guard let index = list.index(for: try arguments.integer()) else { throw CommandError("index out of range") }
             list[index] = try arguments.next()
         }
+        keys.ensureEvent(of: arguments.all[1])
         reply.ok()
     }
 
@@ -219,6 +220,7 @@ extension Interpreter {
             _ = list.pop(list.count - kept.upperBound, atHead: false)
             _ = list.pop(kept.lowerBound, atHead: true)
         }
+        keys.ensureEvent(of: key)
         reply.ok()
     }
 }

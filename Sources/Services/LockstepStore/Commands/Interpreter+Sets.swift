@@ -118,6 +118,12 @@ extension Interpreter {
         }
         let names = try arguments.next(count)
         let limit = try cardinalityLimit()
-        reply.integer(min(limit, try combine(names, by: .intersection).count))
+        let sets = try names.map { try keys.container($0) ?? SetValue() }.sorted { $0.count < $1.count }
+        var common = 0
+        for (member, _) in sets[0].numbers where sets.dropFirst().allSatisfy({ $0.contains(member) }) {
+            common += 1
+            if common == limit { break }
+        }
+        reply.integer(common)
     }
 }

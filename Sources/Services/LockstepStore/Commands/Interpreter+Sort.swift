@@ -43,8 +43,8 @@ extension Interpreter {
             switch value {
             case nil: []
             case .list(let list): Array(list)
-            case .set(let set): set.members
-            case .sortedSet(let set): set.elements.map(\.member)
+            case .set(let set): set.contents.members
+            case .sortedSet(let set): set.contents.elements.map(\.member)
             default: throw CommandError.wrongType
             }
         if options.weights?.contains(UInt8(ascii: "*")) ?? true {

@@ -314,16 +314,23 @@ extension Interpreter {
 
     /// A sorted set, or a set whose members all have the score 1.
     private struct Source {
-        let value: Value
+        private let scored: SortedSet?
+        private let plain: SetValue?
+        let count: Int
         var weight = 1.0
 
-        var members: [ByteString] { SortedSet(value).map { Array($0.scores.keys) } ?? SetValue(value)?.members ?? [] }
+        init(value: Value) {
+            scored = SortedSet(value)
+            plain = SetValue(value)
+            count = value.count
+        }
+
+        var members: [ByteString] { scored.map { Array($0.scores.keys) } ?? plain?.members ?? [] }
+
+        func member(at rank: Int) -> ByteString { scored?[rank: rank].member ?? plain?[rank: rank] ?? "" }
 
         func score(of member: ByteString) -> Double? {
-            let score =
-                if case .sortedSet(let set) = value { set[member] } else {
-                    SetValue(value)?.contains(member) == true ? 1.0 : nil
-                }
+            let score = plain?.contains(member) == true ? 1 : scored?[member]
             return score.map { ($0 * weight).isNaN ? 0 : $0 * weight }
         }
     }
@@ -346,7 +353,7 @@ extension Interpreter {
         -> [SortedSet.Element]
     {
         // A sum of floating-point numbers depends on their order, and Redis begins with the smallest set.
-        let sources = operation == .difference ? sources : sources.sorted { $0.value.count < $1.value.count }
+        let sources = operation == .difference ? sources : sources.sorted { $0.count < $1.count }
         var scores = Dictionary(uniqueKeysWithValues: sources[0].members.map { ($0, sources[0].score(of: $0) ?? 0) })
         for source in sources.dropFirst() {
             for member in operation == .union ? source.members : Array(scores.keys) {
@@ -385,8 +392,14 @@ extension Interpreter {
     }
 
     fileprivate func countCommonScores() throws {
-        let sources = try sources()
+        let sources = try sources().sorted { $0.count < $1.count }
         let limit = try cardinalityLimit()
-        reply.integer(min(limit, Self.combine(sources, by: .intersection, max).count))
+        var common = 0
+        for member in (0..<sources[0].count).lazy.map(sources[0].member)
+        where sources.dropFirst().allSatisfy({ $0.score(of: member) != nil }) {
+            common += 1
+            if common == limit { break }
+        }
+        reply.integer(common)
     }
 }

@@ -79,11 +79,12 @@ private struct Trimming {
         return true
     }
 
-    func check() throws(CommandError) {
+    /// - Parameter isFromPrimary: True for a replication stream, which has `=` in place of `~`, and keeps the limit.
+    func check(isFromPrimary: Bool) throws(CommandError) {
         if let limit, limit > 0, !isStated {
             throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
         }
-        if limit != nil, !isApproximate {
+        if limit != nil, !isApproximate, !isFromPrimary {
             throw CommandError("syntax error, LIMIT cannot be used without the special ~ option")
         }
     }
@@ -154,7 +155,7 @@ extension Interpreter {
         guard let entry else { return reply.null() }
         reply.array(2)
         reply.string(entry.key.text)
-        if let fields = entry.value { reply.strings(fields.strings) } else { reply.nullArray() }
+        if let fields = entry.value { reply.strings(fields) } else { reply.nullArray() }
     }
 
     func reply(entries: some Collection<(key: StreamID, value: StreamFields)>) {
@@ -195,12 +196,13 @@ extension Interpreter {
         let fields = Array(arguments.rest())
         let lacksSequence = text.count > 2 && text.suffix(2).elementsEqual("-*".utf8)
         let stated = text == "*" ? nil : try StreamID(lacksSequence ? ByteString(text.bytes.dropLast() + [48]) : text)
-        try trimming.check()
+        try trimming.check(isFromPrimary: request.importer != nil)
         guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw CommandError.arity(of: "xadd") }
         guard lacksSequence || stated != .min else {
             throw CommandError("The ID specified in XADD must be greater than 0-0")
         }
         guard try creates || keys.container(key, Stream.self) != nil else { return reply.null() }
+        var trimmedCount = 0
         try keys.change(key, Stream.self) { stream in
             if let identity,
                 let receipt = stream.receipts[identity.producer]?.first(where: { $0.token == identity.token })
@@ -216,15 +218,18 @@ extension Interpreter {
                 throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
             }
             stream.addedCount += 1
-            stream.entries[id] = StreamFields(fields)
+            stream.entries[id] = fields
             stream.lastID = id
             if let (producer, token) = identity {
                 stream.receipts[producer] =
                     stream.receipts[producer, default: []].suffix(Self.receiptsMax - 1) + [.init(token: token, id: id)]
             }
-            trimming.apply(to: &stream)
+            trimmedCount = trimming.apply(to: &stream)
             reply.string(id.text)
         }
+        guard keys.isNotifying, trimmedCount > 0 else { return }
+        keys.notifyChanges(by: "xadd", arguments.all)
+        keys.notify(("xtrim", "t"), of: Key(key, in: keys.database))
     }
 
     fileprivate func trimStream() throws {
@@ -232,7 +237,7 @@ extension Interpreter {
         var trimming = Trimming()
         while try trimming.read(from: &arguments) {}
         try arguments.finish()
-        try trimming.check()
+        try trimming.check(isFromPrimary: request.importer != nil)
         guard trimming.isStated else {
             throw CommandError("syntax error, XTRIM must be called with a trimming strategy")
         }

@@ -13,6 +13,7 @@ extension Command {
         Command("mget", -2, keys: .all) { try $0.getAll() },
         Command("mset", -3, .grow, keys: .range(first: 1, last: -1, step: 2)) { try $0.setAll(ifAbsent: false) },
         Command("msetnx", -3, .grow, keys: .range(first: 1, last: -1, step: 2)) { try $0.setAll(ifAbsent: true) },
+        Command("msetex", -4, .grow, keys: .found(countedPairKeys), level: 5) { try $0.setAllExpiring() },
         Command("strlen", 2) { try $0.reply.integer($0.keys.string($0.arguments.next())?.count ?? 0) },
         Command("append", 3, .grow) { try $0.append() },
         Command("setrange", 4, .grow) { try $0.setRange() },
@@ -25,6 +26,10 @@ extension Command {
         Command("incrbyfloat", 3, .grow) { try $0.incrementByFloat() },
         Command("lcs", -3, .linear, keys: .firstTwo) { try $0.longestCommonSubsequence() },
     ]
+
+    @Sendable private static func countedPairKeys(in words: [ByteString]) -> [ByteString] {
+        Array(words[2...].pairs.prefix(max(0, words[1].integer ?? 0)).map(\.0))
+    }
 }
 
 /// The four ways in which commands state a deadline.
@@ -117,6 +122,33 @@ extension Interpreter {
         if ifAbsent, try pairs.contains(where: { try keys.entry($0.0) != nil }) { return reply.flag(false) }
         for (key, value) in pairs { try keys.set(key, to: Value(value)) }
         if ifAbsent { reply.flag(true) } else { reply.ok() }
+    }
+
+    fileprivate func setAllExpiring() throws {
+        let count = try arguments.integer(atLeast: 1, or: CommandError("invalid numkeys value or out of range"))
+        guard count <= arguments.count / 2 else { throw CommandError.syntax }
+        let pairs = try arguments.next(2 * count).pairs
+        var mustExist: Bool?
+        var deadline: Int?
+        var keepsDeadlines = false
+        while let option = arguments.option() {
+            switch (option, DeadlineForm(option: option)) {
+            case (_, let form?) where deadline == nil && !keepsDeadlines:
+                deadline = try self.deadline(arguments.next(), form)
+            case ("KEEPTTL", _) where deadline == nil: keepsDeadlines = true
+            case ("NX", _) where mustExist != true: mustExist = false
+            case ("XX", _) where mustExist != false: mustExist = true
+            default: throw CommandError.syntax
+            }
+        }
+        if let mustExist, try pairs.contains(where: { try (keys.entry($0.0) != nil) != mustExist }) {
+            return reply.flag(false)
+        }
+        for (key, value) in pairs {
+            try keepsDeadlines
+                ? keys.update(key, to: Value(value)) : keys.set(key, to: Value(value), deadline: deadline)
+        }
+        reply.flag(true)
     }
 
     fileprivate func getAll() throws {

@@ -1,4 +1,6 @@
+import Dispatch
 import LockstepShards
+import Synchronization
 
 /// Runs Redis commands on the keys of one shard. Each command is a method, which reads ``arguments`` and writes one ``reply``.
 ///
@@ -18,7 +20,7 @@ final class Interpreter {
     private static let workMax = 1 << 32
     /// The most elements that a command with a negative count may repeat. Each takes memory before the reply's limit applies.
     private static let repeatedElementsMax = 10_000_000
-    static let table = CommandTable(Command.all)
+    static let table = CommandTable(Command.all + Command.ofStore)
 
     let keys = Keyspace()
     /// The shard's scripts by their hashes, which the shard lends together with its keys.
@@ -38,12 +40,23 @@ final class Interpreter {
     @exclusivity(unchecked) var isNested = false
     @exclusivity(unchecked) var isInScript = false
     /// The level of the shard's group. ``StoreShard`` says what each level has changed.
-    @exclusivity(unchecked) var level = 1
+    @exclusivity(unchecked) var level = 1 { didSet { table.level = level } }
+    /// True while the parts of a split request run for good, and so must not be refused.
+    @exclusivity(unchecked) var isCommitting = false
     /// The ``Request/readBytesMax`` of the running commands.
     @exclusivity(unchecked) var readBytesMax: Int?
     let lua: LuaSandbox
 
-    init() throws(StoreError) { lua = try LuaSandbox() }
+    let statistics: ReplicaStatistics
+    let frozenKeys = FrozenKeys()
+
+    init(statistics: ReplicaStatistics = ReplicaStatistics()) throws(StoreError) {
+        lua = try LuaSandbox()
+        self.statistics = statistics
+    }
+
+    /// The time in nanoseconds, only for ``statistics``.
+    private var clock: Int { Int(DispatchTime.now().uptimeNanoseconds) }
 
     func run(_ requests: [Request], _ mode: Mode, _ local: LocalKeys, seed: UInt64) -> [Response] {
         self.local = local
@@ -55,9 +68,19 @@ final class Interpreter {
             isAtMemoryLimit = false
         }
         keys.work = 0
+        let start = clock
+        defer { if !keys.isQuery { noteReplayCost(of: requests, since: start) } }
         return requests.map { request in
             let mayRun = keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database)
             return mayRun ? run(request) : Response()
+        }
+    }
+
+    /// Notes the time of an update whose work is out of proportion to its size. The size of the log accounts for all other updates.
+    private func noteReplayCost(of requests: [Request], since start: Int) {
+        guard keys.work > requests.reduce(1000, { $0 + 4 * $1.commands.byteCount }) else { return }
+        statistics.replayCosts.withLock {
+            $0[local.shardIndex] = (($0[local.shardIndex]?.nanoseconds ?? 0) + clock - start, keys.keyCount)
         }
     }
 
@@ -209,14 +232,23 @@ final class Interpreter {
     /// Does the same as ``run(_:check:)`` for a command that was found already.
     func run(_ command: Command, _ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
         let start = reply.bytes.count
+        let startTime = isInScript ? nil : clock
+        keys.lookups = (0, 0)
         do {
             try check(command)
             if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }
+            // A script is refused only when it writes.
+            if keys.importer != request.importer, command.flags.contains(.write), !isCommitting,
+                !CommandCategory.scripting.contains(command.name, of: command)
+            {
+                throw CommandError.importRunning
+            }
             if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw request.growthError }
             let work = try keys.work + expectedWork(of: command, words)
             guard work < Self.workMax else { throw CommandError.tooMuchWork }
             keys.work = work
             arguments = Arguments(words)
+            defer { if keys.isNotifying { keys.notifyChanges(by: command.name, words) } }
             try runWithinMemory(command)
             // A script pays for the replies of its commands as it reads them.
             if !isInScript { keys.work += reply.isTruncated ? Reply.bytesMax : reply.bytes.count - start }
@@ -224,11 +256,32 @@ final class Interpreter {
         } catch {
             reply.truncate(to: start)
             guard let error = error as? CommandError else { throw error }
+            if request.importer != nil, isNested {
+                throw LimitReached(
+                    error: CommandError(
+                        text: "\(error.text) (at \(words.prefix(2).map(\.excerpt).joined(separator: " ")))"))
+            }
             if error.isLimit, isNested, level >= 2 {
                 throw LimitReached(error: error == .replyTooLong ? .replyTooLongToRun : error)
             }
             reply.error(error)
         }
+        if let startTime, case let time = clock - startTime, time >= ReplicaStatistics.notedNanoseconds {
+            statistics.noteSlow(words, nanoseconds: time)
+        }
+        if level >= 5 { count(command, withReplyAt: start) }
+    }
+
+    /// Adds a command that has run to the figures of the response.
+    private func count(_ command: Command, withReplyAt start: Int) {
+        if command.isPlainRead {
+            response.hits = (response.hits ?? 0) + keys.lookups.hits
+            response.misses = (response.misses ?? 0) + keys.lookups.misses
+        }
+        guard !isInScript, start < reply.bytes.count, reply.bytes[start] == UInt8(ascii: "-") else { return }
+        let code = String(
+            decoding: reply.bytes[(start + 1)...].prefix(32).prefix { $0 > UInt8(ascii: " ") }, as: UTF8.self)
+        response.failures = (response.failures.take() ?? []) + [.init(command: command.name, code: code)]
     }
 
     /// Runs a command, and throws if the node has no memory for its reply. The reply of a write is never refused, because it may have the only copy of a value.
@@ -322,6 +375,10 @@ final class Interpreter {
         }
         // The mark outlasts two late renewals.
         for key in names where !keys.isQuery { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
+        // The reader of a group gets an error when its stream expires, and a sweep wakes no client.
+        if level >= 5, !keys.isImporting {
+            response.expiresIn = try names.compactMap { try keys.entry($0)?.due }.min().map { $0 - keys.now }
+        }
         throw Response.Stop.blocked(arguments: words ?? arguments.all, timeout: timeout)
     }
 }

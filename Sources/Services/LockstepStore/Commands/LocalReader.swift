@@ -18,8 +18,8 @@ package final class LocalReader {
     /// The shard of each slot; empty if shard 0 has all slots.
     @exclusivity(unchecked) package var owners: [Int16] = []
 
-    package init() throws {
-        interpreter = try Interpreter()
+    package init(for namespace: Namespace) throws {
+        interpreter = try Interpreter(statistics: namespace.statistics)
         interpreter.level = StoreShard.schema.level
         interpreter.keys.isQuery = true
         interpreter.keys.fetched = FetchedEntries()
@@ -36,14 +36,21 @@ package final class LocalReader {
         guard let stored = entry(of: key) else { return false }
         guard let entry = stored else {
             reply.null()
+            interpreter.response.misses = (interpreter.response.misses ?? 0) + 1
             return true
         }
         guard case .string(let bytes) = entry.value, bytes.count <= Self.shortBytesMax,
             entry.deadline == Entry.noDeadline || entry.deadline > time.milliseconds
         else { return false }
         bytes.withBytes { reply.string(bytes: $0) }
+        interpreter.response.hits = (interpreter.response.hits ?? 0) + 1
         return true
     }
+
+    /// Returns a response with the hits, the misses and the failures since the last call.
+    package func takeFigures() -> Response { exchange(&interpreter.response, with: Response()) }
+
+    package var hasFailures: Bool { interpreter.response.failures != nil }
 
     /// Lets the pollers go on.
     package func finish() { shards.finish() }
@@ -89,6 +96,7 @@ package final class LocalReader {
             else { return index }
             guard hasLackedMemory, canWait else { continue }
             interpreter.reply.truncate(to: start)
+            _ = interpreter.response.failures?.popLast()
             return index
         }
         return ends.count

@@ -96,7 +96,7 @@ package struct Reply: Sendable {
         bytes += "txt:\(text)\r\n".utf8
     }
 
-    mutating func score(_ score: Double?) {
+    package mutating func score(_ score: Double?) {
         let text = score.map(ByteString.init(score:))
         if usesRESP3, let text { line(",", text.description) } else { string(text) }
     }

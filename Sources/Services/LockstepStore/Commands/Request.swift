@@ -24,11 +24,19 @@ package struct Request: Codable, Sendable {
     package var loanBytesMax: Int?
     /// True if growth is refused because of a disk, and not because of the memory limit.
     var lacksDisk: Bool?
+    /// The rights that bind the scripts of the request; nil for all rights. The node checks the other commands.
+    package var rights: Rights?
+    /// The token of the ``Import`` that has sent the request.
+    var importer: UInt64?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
         self.commands = CommandList(commands)
         self.database = database
         self.usesRESP3 = usesRESP3
+    }
+
+    package init(endingWatchesOf keys: [ByteString], in database: Int) {
+        self.init([["lockstep.unwatch"] + keys], database: database)
     }
 
     /// Sets ``readBytesMax``. A limit without an effect is left out, because the log would keep it.
@@ -41,7 +49,8 @@ package struct Request: Codable, Sendable {
         var reply = Reply()
         var response = Response()
         for name in commands.names {
-            guard table.command(named: name)?.flags.contains(.grow) == true else { return nil }
+            guard let command = table.command(named: name), command.flags.contains(.grow) else { return nil }
+            response.failures = (response.failures.take() ?? []) + [.init(command: command.name, code: "OOM")]
             reply.error(lackingDisk ? .diskNearlyFull : .outOfMemory)
             response.count += 1
         }
@@ -95,6 +104,8 @@ package struct Publisher: Codable, Sendable {
 package struct WatchedKey: Codable, Sendable {
     package let key: Key
     let version: Int64
+    /// True if the shard keeps a mark for this watch, which ``Request/init(endingWatchesOf:in:)`` removes.
+    package var isMarked: Bool?
 }
 
 /// A shard's answer to a ``Request``.
@@ -121,6 +132,13 @@ package struct Response: Codable, Sendable {
         package let isSharded: Bool
     }
 
+    /// A command that has got an error, with the first word of that error.
+    @Wire
+    package struct Failure: Codable, Sendable {
+        package let command: String
+        package let code: String
+    }
+
     /// True if a read has got an error because of ``Request/readBytesMax``.
     package var hasLackedMemory: Bool?
     /// The replies in the Redis protocol.
@@ -139,6 +157,14 @@ package struct Response: Codable, Sendable {
     package var notices: [Notice]?
     /// True if the shard has sent messages to the request's publisher.
     package var hasPublished: Bool?
+    /// The lookups of reading commands that have found a key, and those that have not.
+    package var hits: Int?
+    package var misses: Int?
+    package var failures: [Failure]?
+    /// The last command that a script was not allowed to run.
+    package var denial: Rights.Denial?
+    /// The milliseconds after which a key of a blocked command expires.
+    package var expiresIn: Int?
     package var publications: [Publication]?
     /// The sources of the scripts that the commands have taught a shard other than shard 0.
     package var scripts: [ByteString]?

@@ -14,6 +14,9 @@ package struct Key: ShardKey {
         self.database = database
     }
 
+    /// The key as the subject of a sentence.
+    package var title: String { "The key \"\(name.excerpt)\" of database \(database)" }
+
     package static var hasOneEncoding: Bool { true }
     package var keyBytes: [UInt8] { name.bytes }
     package var keyPosition: KeyPosition { name.keyPosition }
@@ -29,6 +32,8 @@ struct Mark: Codable, Sendable {
     var awaitedUntil = 0
     /// The time at which the mark is removed.
     var deadline = 0
+    /// The number of watches that have not ended; nil below level 5.
+    var watchCount: Int?
 }
 
 /// A former state of a key.

@@ -5,7 +5,7 @@ struct InvariantViolation: Error, CustomStringConvertible {
     let description: String
 
     init(_ key: Key, _ problem: String) {
-        description = "The key \"\(key.name.excerpt)\" of database \(key.database) \(problem)."
+        description = "\(key.title) \(problem)."
     }
 }
 
@@ -61,14 +61,15 @@ extension Value {
         case .stream(let stream): stream.inconsistency
         case _ where count == 0: "holds an empty \(kind.rawValue)"
         case .list, .set: nil
-        case .hash(let hash): hash.hasOnlyDeadlinesOfFields ? nil : "keeps the deadline of a removed field"
-        case .sortedSet(let set): set.isOrderedByScores ? nil : "has an order that differs from its scores"
+        case .hash(let hash): hash.contents.hasOnlyDeadlinesOfFields ? nil : "keeps the deadline of a removed field"
+        case .sortedSet(let set): set.contents.isOrderedByScores ? nil : "has an order that differs from its scores"
         }
     }
 }
 
 extension Stream {
-    fileprivate var inconsistency: String? {
+    /// Describes a contradiction inside the stream; nil if there is none.
+    var inconsistency: String? {
         if let newest = entries.last?.key, newest > lastID { return "has an entry after its last identifier" }
         if addedCount < entries.count { return "has more entries than were ever added" }
         for (name, group) in groups where !group.agreesWithConsumers {

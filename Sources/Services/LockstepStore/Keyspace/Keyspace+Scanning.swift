@@ -49,7 +49,7 @@ extension Keyspace {
     }
 
     /// Returns false for an entry whose deadline has passed, and that no update has removed yet.
-    func isLive(_ entry: Entry) -> Bool { entry.deadline == Entry.noDeadline || entry.deadline > now }
+    func isLive(_ entry: Entry) -> Bool { entry.deadline == Entry.noDeadline || !hasPassed(entry.deadline) }
 }
 
 /// The cursors of `SCAN` and its relatives. A cursor is a place in the order of hashes, so it stays valid on every node, and whatever

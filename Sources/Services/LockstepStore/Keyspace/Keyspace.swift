@@ -12,6 +12,8 @@ final class Keyspace {
         /// For each key of which anything expires, the first such time.
         var agenda = KeyedMap<Key, Int>()
         var cleanup: AgendaCleanup?
+        /// The place in the replication stream that an import has reached. It has a key, so that it can join any transaction.
+        var positions = KeyedMap<ByteString, ByteString>()
         /// The last version that the shard has assigned.
         var lastVersion: Int64 = 0
     }
@@ -21,6 +23,10 @@ final class Keyspace {
         var changes: [KeyChange] = []
         /// The changed keys for which clients wait.
         var awaited: [Key] = []
+        /// The changes of the running command, and the messages about earlier changes, while keyspace notifications are on.
+        var unnamed: [Notifications.Change] = []
+        var notifications: [Notice] = []
+        var expiredCount = 0
     }
 
     /// The error of a query that would have to change the state. The caller repeats the query as an update.
@@ -35,7 +41,16 @@ final class Keyspace {
     /// The entries that commands read in place of ``state``; nil in a shard.
     @exclusivity(unchecked) var fetched: FetchedEntries?
     @exclusivity(unchecked) var consequences = Consequences()
-    @exclusivity(unchecked) var settings = Settings()
+    @exclusivity(unchecked) var settings = Settings() {
+        didSet {
+            importer = settings.server?.importer
+            isNotifying = settings.server?.notifications != nil && importer == nil
+        }
+    }
+    @exclusivity(unchecked) private(set) var importer: UInt64?
+    @exclusivity(unchecked) private(set) var isNotifying = false
+    /// The numbers of the lookups that have found a key, and of those that have not.
+    @exclusivity(unchecked) var lookups = (hits: 0, misses: 0)
     /// The database of the keys that the methods take.
     @exclusivity(unchecked) var database = 0
     /// The time of the call, which stands still while the call runs.
@@ -57,6 +72,12 @@ final class Keyspace {
 
     var entries: KeyedMap<ByteString, Entry> { _read { yield state.databases[database] } }
 
+    var isImporting: Bool { importer != nil }
+    var keyCount: Int { state.databases.reduce(0) { $0 + $1.count } }
+
+    /// Returns whether a deadline has passed. Nothing expires during an import, because the primary may still renew it.
+    func hasPassed(_ deadline: Int) -> Bool { !isImporting && deadline <= now }
+
     /// Runs `body` with another database.
     func inDatabase<Value>(_ other: Int, _ body: () throws -> Value) rethrows -> Value {
         let former = exchange(&database, with: other)
@@ -70,21 +91,35 @@ final class Keyspace {
     ///
     /// Only an update removes anything. So a key expires at one position of the order, whatever the clocks of the readers say.
     func entry(_ key: ByteString) throws -> Entry? {
-        guard let entry = try stored(key) else { return nil }
-        guard let due = entry.due, due <= now else { return notingDue(of: entry) }
+        guard let entry = try stored(key) else {
+            lookups.misses += 1
+            return nil
+        }
+        lookups.hits += 1
+        guard let due = entry.due, hasPassed(due) else { return notingDue(of: entry) }
         guard !isQuery else { throw NeedsUpdate() }
         if !isLive(entry) {
             store(nil, for: key, as: .expired)
+            nameLastChange(("expired", "x"))
+            consequences.expiredCount += 1
+            lookups = (lookups.hits - 1, lookups.misses + 1)
         } else {
             let now = now
             try change(key, former: Revision(consume entry)) { (hash: inout HashValue) in hash.removeFields(dueBy: now)
             }
+            nameLastChange(("hexpired", "h"))
+            if isNotifying, entries[key] == nil { notify(("del", "g"), of: Key(key, in: database)) }
         }
         return state.databases[database][key].map(notingDue)
     }
 
+    /// Sends the event of a change that no command has asked for.
+    func nameLastChange(_ event: Notifications.Event) {
+        if let change = consequences.unnamed.popLast() { notify(event, of: change.key) }
+    }
+
     private func notingDue(of entry: Entry) -> Entry {
-        firstDue = min(firstDue, entry.due ?? .max)
+        if !isImporting { firstDue = min(firstDue, entry.due ?? .max) }
         return entry
     }
 
@@ -114,7 +149,7 @@ final class Keyspace {
     /// Replaces the value of a key. A deadline that has passed removes the key instead.
     func set(_ key: ByteString, to value: Value, deadline: Int? = nil) throws {
         if isObserved { _ = try entry(key) }
-        if let deadline, deadline <= now { return store(nil, for: key) }
+        if let deadline, hasPassed(deadline) { return store(nil, for: key) }
         store(Entry(value: value, version: 0, deadline: deadline ?? Entry.noDeadline), for: key)
     }
 
@@ -175,7 +210,7 @@ final class Keyspace {
         return try change(&state.databases[database][key])
     }
 
-    private func store(_ new: consuming Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
+    private func store(_ new: Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
         var former: Revision?
         // The version stays 0 if an absent key is removed, which is no change.
         var version: Int64 = 0
@@ -186,7 +221,7 @@ final class Keyspace {
             former = entry.map(Revision.init)
             mayExpire = entry?.due != nil || new?.due != nil
             version = nextVersion(after: former)
-            entry = new.take()
+            entry = new
             entry?.version = version
             if former == nil, entry == nil { version = 0 }
         }
@@ -200,8 +235,8 @@ final class Keyspace {
         return state.lastVersion
     }
 
-    /// True if a change may have to be recorded for the history or a subscription.
-    private var isObserved: Bool { settings.retention > 0 || !settings.subscriptions.isEmpty }
+    /// True if a change may have to be recorded for the history, a subscription or a notification.
+    private var isObserved: Bool { settings.retention > 0 || !settings.subscriptions.isEmpty || isNotifying }
 
     /// Records a change for the key's mark, its history, the subscriptions and the agenda.
     private func noteChange(
@@ -209,9 +244,9 @@ final class Keyspace {
         as removal: KeyChange.Kind = .removed
     ) {
         let key = Key(name, in: database)
-        if !state.marks.isEmpty, let mark = state.marks[key] {
-            state.marks[key]?.version = version
-            if mark.awaitedUntil > now, consequences.awaited.last != key { consequences.awaited.append(key) }
+        if !state.marks.isEmpty { changeMark(of: key, to: version) }
+        if isNotifying {
+            consequences.unnamed.append(.init(key: key, former: former?.kind, present: entries[name]?.value.kind))
         }
         if settings.retention > 0, var former {
             former.end = version
@@ -226,6 +261,31 @@ final class Keyspace {
         let hadDeadline = former != nil && former?.deadline != Entry.noDeadline
         let hasNewRevision = former != nil && settings.retention > 0
         if mayExpire || hadDeadline || hasNewRevision { schedule(key) }
+    }
+
+    private func changeMark(of key: Key, to version: Int64) {
+        guard let mark = state.marks[key] else { return }
+        state.marks[key]?.version = version
+        if mark.awaitedUntil > now, consequences.awaited.last != key { consequences.awaited.append(key) }
+    }
+
+    /// Exchanges the keys of two databases. It takes time only for the keys that expire, or that clients watch or await.
+    func swapDatabases(_ one: Int, _ other: Int) throws(CommandError) {
+        let both = [one, other]
+        guard settings.retention == 0, !settings.subscriptions.contains(where: { both.contains($0.prefix.database) })
+        else {
+            throw .limit(
+                "SWAPDB would hide changes from the history, the triggers or the watches of Swift programs. Use MOVE.")
+        }
+        state.databases.swapAt(one, other)
+        work += 100 * state.agenda.count
+        for (key, _) in state.agenda where both.contains(key.database) {
+            for database in both { schedule(Key(key.name, in: database)) }
+        }
+        for (key, _) in state.marks
+        where both.contains(key.database) && both.contains(where: { state.databases[$0][key.name] != nil }) {
+            changeMark(of: key, to: nextVersion(after: nil))
+        }
     }
 
     /// Removes the keys of some databases in some slots.
@@ -299,8 +359,26 @@ final class Keyspace {
     }
 
     /// Returns the version of a key, and makes sure that any change of the key changes that version.
-    func watch(_ key: ByteString) throws -> Int64 {
-        try entry(key)?.version ?? mark(key, for: Self.watchLifetime, isAwaited: false)
+    ///
+    /// - Parameter isCounted: True if the watcher will call ``unwatch(_:)`` for an absent key.
+    func watch(_ name: ByteString, isCounted: Bool) throws -> WatchedKey {
+        let key = Key(name, in: database)
+        if let entry = try entry(name) { return WatchedKey(key: key, version: entry.version) }
+        let version = try mark(name, for: Self.watchLifetime, isAwaited: false)
+        guard isCounted else { return WatchedKey(key: key, version: version) }
+        let count = state.marks[key]?.watchCount ?? 0
+        state.marks[key]?.watchCount = count + 1
+        return WatchedKey(key: key, version: version, isMarked: true)
+    }
+
+    /// Removes the mark of a key with its last watch. A mark that ends too early can only fail a transaction.
+    func unwatch(_ name: ByteString) {
+        let key = Key(name, in: database)
+        guard var mark = state.marks[key], let count = mark.watchCount, count > 0 else { return }
+        mark.watchCount = count - 1
+        if count == 1 { mark.deadline = mark.awaitedUntil }
+        state.marks[key] = mark.deadline > now ? mark : nil
+        schedule(key)
     }
 
     /// Announces the changes of a key to blocked clients for some time.

@@ -8,11 +8,13 @@ extension Entry: RowSized {
         case .string(let bytes): bytes.count
         case .pages(let string): string.count <= RowLimits.bytes ? string.count : nil
         case .list(let list): list.rowBytes { $0.count }
-        case .set(let set): set.numbers.packedBytes ?? set.numbers.rowBytes { $0.key.count }
-        case .hash(let hash): hash.fields.packedBytes ?? hash.fields.rowBytes { $0.key.count + $0.value.value.count }
-        case .sortedSet(let set): set.scores.packedBytes ?? set.scores.rowBytes { $0.key.count }
+        case .set(let set): set.contents.numbers.packedBytes ?? set.contents.numbers.rowBytes { $0.key.count }
+        case .hash(let hash):
+            hash.contents.fields.packedBytes ?? hash.contents.fields.rowBytes { $0.key.count + $0.value.value.count }
+        case .sortedSet(let set): set.contents.scores.packedBytes ?? set.contents.scores.rowBytes { $0.key.count }
         case .stream(let stream):
-            stream.groups.isEmpty && stream.receipts.isEmpty ? stream.entries.rowBytes { $0.value.byteCount } : nil
+            stream.groups.isEmpty && stream.receipts.isEmpty
+                ? stream.entries.rowBytes { $0.value.reduce(2) { $0 + 2 + $1.count } } : nil
         }
     }
 }

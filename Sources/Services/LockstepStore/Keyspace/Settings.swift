@@ -37,6 +37,7 @@ struct Settings: Codable, Sendable {
     /// The first version as of which the history is complete, even if the retention would reach further back.
     var historyStart: Int64 = 0
     var subscriptions: [Subscription] = []
+    var server: ServerSettings?
 
     mutating func apply(_ change: Change, at time: Timestamp) throws {
         let now = time.milliseconds

@@ -13,6 +13,7 @@ extension StoreShard: LocalKeysUser {
         // This call has the reads of many clients, so the interpreter decides for each command.
         case "read(_:_:)": .keys([])
         case "sweep(_:)": .keys((try call.argument() as [Key]).map(\.keyPosition))
+        case "evict(_:)": .keys((try call.argument() as [EvictionCandidate]).map(\.key.keyPosition))
         case "put(_:for:lifetime:if:)", "remove(_:if:)", "get(_:asOf:_:)", "getInOrder(_:asOf:)": .namedKeys
         default: .wholeShard
         }

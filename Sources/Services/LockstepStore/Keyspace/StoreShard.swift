@@ -1,11 +1,12 @@
 @_spi(Services) import LockstepShards
+import Synchronization
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 ///
 /// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
 /// From level 3 on, most requests of several shards leave their values in place.
 /// From level 4 on, `RANDOMKEY` picks by position in a large slot, and `FLUSHDB` leaves a long agenda to the sweeps.
-/// From level 5 on, a script stays within the memory of its client's node.
+/// From level 5 on, a script stays within the memory of its client's node, watches are counted, and there are ``ServerSettings``.
 @Replicated(level: 5)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
@@ -29,6 +30,7 @@ distributed actor StoreShard: ResultAware {
     private var history = KeyedMap<Key, ReplicatedArray<Revision>>()
     private var agenda = KeyedMap<Key, Int>()
     private var backlogs = KeyedMap<Key, Backlog>()
+    private var positions = KeyedMap<ByteString, ByteString>()
     @PerShard private var lastVersion: Int64 = 0
     @PerShard private var cleanup: AgendaCleanup? = nil
     @PerShard private var settings: Settings? = nil
@@ -43,10 +45,13 @@ distributed actor StoreShard: ResultAware {
     typealias ViolationReporter = @Sendable (InvariantViolation) -> Void
 
     /// - Parameter reportViolation: If a test passes this, the shard checks its invariants after each update of its keys.
-    init(actorSystem: LockstepSystem, reportViolation: ViolationReporter? = nil) throws {
+    init(
+        actorSystem: LockstepSystem, statistics: ReplicaStatistics = ReplicaStatistics(),
+        reportViolation: ViolationReporter? = nil
+    ) throws {
         self.actorSystem = actorSystem
         self.reportViolation = reportViolation
-        interpreter = try Interpreter()
+        interpreter = try Interpreter(statistics: statistics)
     }
 
     // MARK: - Redis commands
@@ -106,6 +111,8 @@ distributed actor StoreShard: ResultAware {
     @Keyed(by: "key")
     distributed func put(_ value: ByteString, for key: Key, lifetime: Int?, if condition: Condition) throws -> Version {
         try withKeyspace(nil, in: key.database) { keys, _ in
+            guard !keys.isImporting else { throw StoreError.importRunning }
+            defer { keys.notifyChanges(by: lifetime == nil ? "set" : "setex", []) }
             try condition.check(keys.entry(key.name))
             try keys.set(key.name, to: Value(value), deadline: lifetime.map { keys.now &+ $0 })
             return Version(rawValue: keys.state.lastVersion)
@@ -115,6 +122,8 @@ distributed actor StoreShard: ResultAware {
     @Keyed(by: "key")
     distributed func remove(_ key: Key, if condition: Condition) throws -> Bool {
         try withKeyspace(nil, in: key.database) { keys, _ in
+            guard !keys.isImporting else { throw StoreError.importRunning }
+            defer { keys.notifyChanges(by: "del", []) }
             try condition.check(keys.entry(key.name))
             return try keys.remove(key.name)
         }
@@ -174,6 +183,77 @@ distributed actor StoreShard: ResultAware {
         return changed
     }
 
+    /// Replaces the servers' settings in shard 0, and returns all settings; nil if another change has come first.
+    distributed func configure(_ server: ServerSettings) -> Settings? {
+        var changed = settings ?? Settings()
+        let revision = changed.server?.revision ?? 0
+        guard server.revision == revision + 1 else { return nil }
+        changed.server = server
+        changed.number += 1
+        settings = changed
+        return changed
+    }
+
+    // MARK: - Imports and exports
+
+    /// Stores the parts whose keys this shard has, and returns the other parts. Storing parts again does no harm.
+    @Keyed(by: "position")
+    distributed func load(_ parts: [KeyRecord], at position: KeyPosition, by importer: UInt64) throws -> [KeyRecord] {
+        try withKeyspace(nil) { keys, local in
+            guard keys.importer == importer else { throw StoreError.importRunning }
+            return try parts.filter { part in
+                guard local.containsAll || local.contains(part.name.keyPosition) else { return true }
+                guard (0..<Key.databaseCount).contains(part.database) else {
+                    throw StoreError.noSuchDatabase(part.database)
+                }
+                keys.database = part.database
+                if part.offset == nil {
+                    try keys.set(part.name, to: part.value, deadline: part.deadline)
+                } else if var value = try keys.entry(part.name)?.value, value.count == part.offset {
+                    value.append(part.value)
+                    try keys.update(part.name, to: value)
+                }
+                return false
+            }
+        }
+    }
+
+    /// Keeps a copy of the consecutive slots that this shard has from a position on.
+    @Keyed(by: "position")
+    distributed func freeze(from position: KeyPosition, as export: UInt64) throws -> FrozenKeys.Extent {
+        try withKeyspace(nil) { keys, local in
+            let slots = local.slots(from: position.slot)
+            interpreter.frozenKeys.freeze(keys, in: slots, as: export)
+            return FrozenKeys.Extent(shard: local.shardIndex, slots: slots)
+        }
+    }
+
+    @Query distributed func frozenPage(of export: UInt64, at cursor: FrozenKeys.Cursor) throws -> FrozenKeys.Page? {
+        try withLocalKeys { _ in interpreter.frozenKeys.page(of: export, at: cursor) }
+    }
+
+    distributed func thaw(_ export: UInt64) { interpreter.frozenKeys.thaw(export) }
+
+    // MARK: - Eviction
+
+    @Query distributed func evictionCandidates(needingDeadline: Bool, _ reading: Reading) throws -> [EvictionCandidate]
+    {
+        try withKeyspace(reading) { $0.evictionCandidates(needingDeadline: needingDeadline, seed: reading.seed, $1) }
+    }
+
+    distributed func evict(_ candidates: [EvictionCandidate]) throws {
+        try withKeyspace(nil) { keys, local in
+            for candidate in candidates where !keys.isImporting && local.contains(candidate.key.keyPosition) {
+                guard (0..<Key.databaseCount).contains(candidate.key.database) else { continue }
+                keys.database = candidate.key.database
+                guard try keys.entry(candidate.key.name)?.version == candidate.version else { continue }
+                try keys.remove(candidate.key.name)
+                keys.nameLastChange(("evicted", "e"))
+                interpreter.statistics.evictedKeys.add(1, ordering: .relaxed)
+            }
+        }
+    }
+
     // MARK: - Expiry
 
     /// Returns the keys of which something has expired, among some thousand from a rank of the agenda on.
@@ -182,7 +262,7 @@ distributed actor StoreShard: ResultAware {
         let start = (0..<agenda.count).contains(rank) ? rank : 0
         let ranks = start..<min(start + DueKeys.sampleCount, agenda.count)
         let keys = agenda.entries(from: ReplicatedIndex(rank: start)).prefix(ranks.count).filter {
-            $0.value <= reading.time.milliseconds
+            $0.value <= reading.time.milliseconds && settings?.server?.importer == nil
         }
         let stuck = backlogs.entries(from: backlogs.startIndex).prefix(DueKeys.sampleCount).filter {
             $0.value.inFlight == 0
@@ -230,12 +310,27 @@ distributed actor StoreShard: ResultAware {
                     }
                 }
                 exchangeState(with: &keys.state)
-                let changes = exchange(&keys.consequences, with: .init()).changes
-                if !changes.isEmpty, canReturnBorrowedEntries() {
-                    for change in changes { send(change, from: local.shardIndex) }
-                }
+                passOn(exchange(&keys.consequences, with: .init()), from: local.shardIndex)
+                interpreter.frozenKeys.dropIdleCopies()
             }
             return try body(keys, local)
+        }
+    }
+
+    private func passOn(_ consequences: Keyspace.Consequences, from shard: Int) {
+        if consequences.expiredCount > 0 {
+            interpreter.statistics.expiredKeys.add(consequences.expiredCount, ordering: .relaxed)
+        }
+        guard !consequences.changes.isEmpty || !consequences.notifications.isEmpty, canReturnBorrowedEntries() else {
+            return
+        }
+        for change in consequences.changes { send(change, from: shard) }
+        guard !consequences.notifications.isEmpty, let receiver = settings?.server?.notifications?.receiver else {
+            return
+        }
+        // Writers wait long before the outbox is full, unless the servers' group is out of service. It then has no subscribers either.
+        _ = try? checkingLimits {
+            call(receiver, with: Publisher.Delivery(ticket: 0, messages: consequences.notifications))
         }
     }
 
@@ -259,6 +354,7 @@ distributed actor StoreShard: ResultAware {
         swap(&marks, &state.marks)
         swap(&history, &state.history)
         swap(&agenda, &state.agenda)
+        swap(&positions, &state.positions)
         swap(&cleanup, &state.cleanup)
         swap(&lastVersion, &state.lastVersion)
         swap(&scripts, &interpreter.scripts)
@@ -356,10 +452,12 @@ extension StoreShard: CallSplitter {
         let isAtMemoryLimit = method == "free(_:with:)"
         guard context.level >= 3, isQuery || isAtMemoryLimit || method == "run(_:with:)",
             case let requests = try call.argument() as [Request], requests.count == 1,
-            let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit)
+            let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit, level: context.level)
         else { return nil }
         guard var settings else { throw SettingsMissing() }
         settings.subscriptions.removeAll { !split.keys.contains(where: $0.covers) }
+        settings.server?.users = []
+        settings.server?.libraries = []
         var request = requests[0]
         request.commands = CommandList([])
         request.watched?.removeAll()

@@ -27,18 +27,25 @@ extension Node {
         var shardOptions = options
         shardOptions.ringBytes = options.ringBytes ?? Namespace.ringBytes
         shardOptions.allowedAtMemoryLimit.formUnion([
-            "free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival",
+            "free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival", "configure", "evict", "freeze",
+            "thaw",
         ])
         var feedOptions = GroupOptions()
         feedOptions.changesKept = Namespace.changesKept
         feedOptions.allowedAtMemoryLimit = ["note", "noteGap"]
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
+        let statistics = ReplicaStatistics()
         let shards = try await host(GroupID(name), shards: shards, placement: placement, options: shardOptions) {
-            try StoreShard(actorSystem: $0, reportViolation: reportViolation)
+            try StoreShard(actorSystem: $0, statistics: statistics, reportViolation: reportViolation)
         }
         var namespace = Namespace(name, shards) { feed }
         namespace.isDurable = options.durability != .inMemory
+        namespace.isOnDisk = options.keyedStorage != .memory
+        namespace.statistics = statistics
         Task.detached { [namespace] in await Maintenance(namespace, on: self).run() }
+        if namespace.isDurable {
+            Task.detached { [namespace] in await Maintenance(namespace, on: self).keepRestartsShort() }
+        }
         return namespace
     }
 }

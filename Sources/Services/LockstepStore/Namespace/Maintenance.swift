@@ -1,4 +1,5 @@
 import LockstepShards
+import Synchronization
 
 /// Removes what has expired in the shards of which this node has the first replica, and keeps their settings up to date.
 ///
@@ -48,6 +49,28 @@ struct Maintenance {
             }
             // The sleep fails only at a cancellation, and the node never cancels this task.
             try? await Task.sleep(until: shards.contains { $0.rank != nil } ? .now + Self.period : nextSlowPeriod)
+        }
+    }
+
+    /// Takes a snapshot when a restart would spend longer on scripts and other laborious commands than on the keys. Runs until the node leaves.
+    func keepRestartsShort() async {
+        let leastReplay = Duration.milliseconds(500)
+        let replayPerKey = Duration.microseconds(5)
+        var snapshotTimes: [Int: Duration] = [:]
+        // The sleep fails only at a cancellation.
+        while !node.hasLeft, (try? await Task.sleep(for: leastReplay)) != nil {
+            for (index, cost) in namespace.statistics.replayCosts.withLock({ $0 }) {
+                // These snapshots take at most a tenth of the time of the commands.
+                guard
+                    .nanoseconds(cost.nanoseconds)
+                        > max(leastReplay, replayPerKey * cost.keyCount, snapshotTimes[index, default: .zero] * 10)
+                else { continue }
+                namespace.statistics.replayCosts.withLock { $0[index] = nil }
+                let start = ContinuousClock.now
+                // A snapshot that fails is logged, and only makes a restart longer.
+                guard (try? await namespace.shards.shards.shard(index).group.takeSnapshot()) != nil else { continue }
+                snapshotTimes[index] = .now - start
+            }
         }
     }
 

@@ -20,6 +20,8 @@ public struct Namespace: Sendable {
     let openFeed: @Sendable () async throws -> Feed.Handle
     /// False in memory, and in a client, which does not know.
     var isDurable = false
+    package internal(set) var isOnDisk = false
+    package internal(set) var statistics = ReplicaStatistics()
     private(set) var database = 0
 
     init(_ name: String, _ shards: StoreShard.Sharded, openFeed: @escaping @Sendable () async throws -> Feed.Handle) {

@@ -18,6 +18,8 @@ public enum StoreError: Error, Codable, Sendable, Hashable, CustomStringConverti
     case tooManySubscriptions
     /// The process may not reserve the address space in which scripts run.
     case noAddressSpace
+    /// `lockstep store import` is filling the namespace, and is its only writer.
+    case importRunning
 
     /// The cause and the fix, in sentences.
     public var description: String {
@@ -36,6 +38,8 @@ public enum StoreError: Error, Codable, Sendable, Hashable, CustomStringConverti
             "There is no database \(number). The numbers are 0 to \(Key.databaseCount - 1)."
         case .tooManySubscriptions:
             "The namespace has \(Settings.subscriptionsMax) triggers and watches, which is the limit. Watch a common prefix instead."
+        case .importRunning:
+            "An import is filling the store. Finish it with `lockstep store import`, and --cutover or --stop."
         case .noAddressSpace: "The process cannot reserve 5 GiB of address space for scripts. Raise `ulimit -v`."
         }
     }

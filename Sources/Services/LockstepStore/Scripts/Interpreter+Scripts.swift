@@ -15,6 +15,12 @@ extension Command {
         Command("evalsha_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: false)
         },
+        Command("fcall", -3, [.write, .noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2), level: 5) {
+            try $0.callFunction(mayWrite: true)
+        },
+        Command("fcall_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2), level: 5) {
+            try $0.callFunction(mayWrite: false)
+        },
         Command(
             "script", -2, [.write, .noScript, .undeclaredKeys], keys: .none,
             subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]
@@ -39,7 +45,11 @@ struct StoredScript: Codable, Sendable {
 }
 
 /// The first line of a script, such as `#!lua flags=no-writes`.
-private struct ScriptHeader {
+struct ScriptHeader {
+    static let knownFlags: Set<Substring> = [
+        "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys",
+    ]
+
     private(set) var flags: Set<Substring> = []
     private(set) var length = 0
 
@@ -53,7 +63,7 @@ private struct ScriptHeader {
         for word in words.dropFirst() {
             guard word.hasPrefix("flags=") else { throw CommandError("Unknown lua shebang option: \(word)") }
             for flag in word.dropFirst(6).split(separator: ",") {
-                guard ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"].contains(flag)
+                guard Self.knownFlags.contains(flag)
                 else {
                     throw CommandError("Unexpected flag in script shebang: \(flag)")
                 }
@@ -91,13 +101,33 @@ extension Interpreter {
         return header
     }
 
-    fileprivate func evaluate(byHash: Bool, mayWrite: Bool) throws {
-        let script = try arguments.next()
-        let keyCount = try arguments.integer()
+    private func keyCount(or error: CommandError) throws -> Int {
+        let keyCount = try arguments.integer(or: error)
         guard keyCount <= arguments.count else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
         guard keyCount >= 0 else { throw CommandError("Number of keys can't be negative") }
+        return keyCount
+    }
+
+    fileprivate func callFunction(mayWrite: Bool) throws {
+        let name = try arguments.next()
+        for library in keys.settings.server?.libraries ?? [] {
+            guard let function = library.function(named: name) else { continue }
+            let keyCount = try keyCount(or: CommandError("Bad number of keys provided"))
+            let flags = Set(function.flags.map { $0.description[...] })
+            guard mayWrite || flags.contains("no-writes") else {
+                throw CommandError("Can not execute a script with write flag using *_ro command.")
+            }
+            try lua.loadLibrary(library.body, hash: library.hash)
+            return try runLoaded(function.name, keyCount: keyCount, mayWrite: mayWrite, flags)
+        }
+        throw CommandError("Function not found")
+    }
+
+    fileprivate func evaluate(byHash: Bool, mayWrite: Bool) throws {
+        let script = try arguments.next()
+        let keyCount = try keyCount(or: .notInteger)
         guard let source = byHash ? self.script(script) : script else { throw CommandError.noScript }
         let hash = byHash ? ByteString(script.description.lowercased()) : source.sha1
         let header = try load(source, hash: hash)
@@ -106,16 +136,21 @@ extension Interpreter {
             cache(source, hash: hash)
             if local.shardIndex != 0 { response.scripts = (response.scripts ?? []) + [source] }
         }
+        try runLoaded(hash, keyCount: keyCount, mayWrite: mayWrite, header.flags)
+    }
+
+    /// Runs the loaded script, or a function of the loaded library, with the remaining arguments.
+    private func runLoaded(_ name: ByteString, keyCount: Int, mayWrite: Bool, _ flags: Set<Substring>) throws {
         var input = Reply()
         input.array(4)
         input.strings(try arguments.next(keyCount))
         input.strings(arguments.rest())
         input.integer(reply.usesRESP3 ? 3 : 2)
-        input.string(hash)
+        input.string(name)
         guard !input.isTruncated else {
             throw CommandError.limit("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.")
         }
-        let output = try run(on: input.bytes, mayWrite: mayWrite && !header.flags.contains("no-writes"), header)
+        let output = try run(on: input.bytes, mayWrite: mayWrite && !flags.contains("no-writes"), flags)
         guard reply.bytes.count + output.count <= Reply.bytesMax else { throw CommandError.replyTooLong }
         reply.bytes += output
     }
@@ -127,7 +162,7 @@ extension Interpreter {
     }
 
     /// Runs the loaded script. A script that is stopped has changed nothing; a script that raises an error keeps its changes.
-    private func run(on input: [UInt8], mayWrite: Bool, _ header: ScriptHeader) throws -> [UInt8] {
+    private func run(on input: [UInt8], mayWrite: Bool, _ flags: Set<Substring>) throws -> [UInt8] {
         let before = (state: keys.state, consequences: keys.consequences, notices: response.notices)
         let outer = (exchange(&reply, with: Reply()), exchange(&isNested, with: true), keys.database)
         let work = keys.work
@@ -142,7 +177,7 @@ extension Interpreter {
                 reply.truncate(to: 0)
                 // As in Redis, a script that has begun to write may finish.
                 let mayGrow =
-                    !isAtMemoryLimit || header.flags.contains("allow-oom")
+                    !isAtMemoryLimit || flags.contains("allow-oom")
                     || keys.state.lastVersion > before.state.lastVersion
                 keys.work = 200
                 try answer(request, mayWrite: mayWrite, mayGrow: mayGrow)
@@ -182,7 +217,13 @@ extension Interpreter {
                 break
             }
             try run(words) { command in
-                if command.flags.contains(.noScript) { throw CommandError("This command is not allowed from script") }
+                if command.flags.contains(.noScript) || Command.ofStore.contains(where: { $0 === command }) {
+                    throw CommandError("This command is not allowed from script")
+                }
+                if level >= 5, let denial = self.request.rights?.denial(of: command, words) {
+                    response.denial = denial
+                    throw CommandError("ACL failure in script: \(denial.message)")
+                }
                 if !mayWrite, command.flags.contains(.write) {
                     throw CommandError("Write commands are not allowed from read-only scripts.")
                 }

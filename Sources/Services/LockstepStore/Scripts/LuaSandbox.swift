@@ -25,6 +25,8 @@ final class LuaSandbox {
     // Replicas must agree on the limits, so they are no settings.
     /// The most instructions of one script: about two seconds, in which its shard runs nothing else.
     private static let instructionsMax = 200_000_000
+    /// The instructions that the registration of a function counts as, which allows a library 4,000 functions.
+    private static let registrationCost = 50_000
     /// The most memory of one script.
     private static let bytesMax = 256 << 20
     /// The most memory that the sandbox keeps between two scripts.
@@ -48,12 +50,16 @@ final class LuaSandbox {
     init() throws(StoreError) {
         guard let lua = lockstep_lua_create(Self.bytesMax) else { throw .noAddressSpace }
         self.lua = lua
+        begin(with: PackageResources.script_lua)
+        emptyImage = image
+    }
+
+    private func begin(with runner: [UInt8]) {
         do {
-            _ = try call(with: PackageResources.prelude_lua) { lockstep_lua_begin(lua, $0, &$1) }
+            _ = try call(with: PackageResources.prelude_lua + runner) { lockstep_lua_begin(lua, $0, &$1) }
         } catch {
             preconditionFailure("the prelude of the store's scripts must run: \(error)")
         }
-        emptyImage = image
     }
 
     deinit {
@@ -74,6 +80,35 @@ final class LuaSandbox {
         } catch let error as CommandError {
             throw CommandError("Error compiling script (new function): \(error.text.dropFirst(4))")
         }
+        keepImage(as: hash)
+    }
+
+    /// Makes a library of functions the one that ``run(on:bytesMax:host:)`` calls.
+    ///
+    /// - Parameter register: Receives the name, the description and the flags of each function, unless the library is in the cache.
+    func loadLibrary(
+        _ source: @autoclosure () -> [UInt8], hash: ByteString, register: ([ByteString]) throws -> Void = { _ in }
+    ) throws {
+        if let image = images[hash] { return restore(image) }
+        begin(with: PackageResources.library_lua)
+        do {
+            _ = try call(with: source()) { lockstep_lua_compile(lua, $0, &$1) }
+        } catch let error as CommandError {
+            throw CommandError("Error compiling function: \(error.text.dropFirst(4))")
+        }
+        let nothing = Array(":0\r\n".utf8)
+        let problem = try run(on: nothing, bytesMax: Self.cacheBytesMax / 2) { request in
+            if case .command(let words, _) = request { try register(words) }
+            return (nothing, Self.registrationCost)
+        }
+        guard problem.isEmpty else {
+            throw CommandError(
+                "Error registering functions: \(String(decoding: problem.prefix(Self.errorBytesMax), as: UTF8.self))")
+        }
+        keepImage(as: hash)
+    }
+
+    private func keepImage(as hash: ByteString) {
         if images.values.reduce(0, { $0 + $1.count }) > Self.cacheBytesMax { images = [:] }
         images[hash] = image
     }

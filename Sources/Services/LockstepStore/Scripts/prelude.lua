@@ -1,4 +1,4 @@
--- The world in which a script runs. This file runs once; each script then begins with a copy of the state that it leaves.
+-- The world in which a script runs. It runs once, followed by script.lua or library.lua. Each run begins with a copy of that state.
 --
 -- Work that is done in Lua counts against the budget of the script, and cannot corrupt memory. So as little as possible is done in C.
 local host = ...
@@ -492,14 +492,3 @@ globals._G = read_only(globals)
 setmetatable(globals, {
     __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end,
 })
-
--- `input` has the keys, the arguments, the protocol of the client and the hash of the script.
-return function(script, input)
-    globals.KEYS, globals.ARGV = input[1], input[2]
-    local succeeded, result = xpcall(setfenv(script, globals._G), function(problem)
-        local text = type(problem) == "table" and (field(problem, "err", "string") or "ERR unknown error") or "ERR " .. tostring(problem)
-        return { err = text .. " script: " .. input[4] .. ", on @user_script:" .. host.line() .. "." }
-    end)
-    if not succeeded and type(result) ~= "table" then result = { err = "ERR " .. tostring(result) } end
-    return encode(result, input[3] == 3)
-end

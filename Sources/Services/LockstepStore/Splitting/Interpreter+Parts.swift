@@ -44,6 +44,8 @@ extension Interpreter {
         // The commands keep the time of their rehearsal, but their versions must be later than the shard's last update.
         keys.state.lastVersion = max(keys.state.lastVersion, keys.time.nanoseconds)
         keys.time = header.start ?? keys.time
+        isCommitting = true
+        defer { isCommitting = false }
         for (slot, part) in parts.sorted(by: { $0.key < $1.key }) {
             keys.work = 0
             _ = run(part, in: slot, header)

@@ -45,7 +45,22 @@ package struct ByteString: Sendable {
     }
 
     /// Creates the decimal digits of a number.
-    package init(_ number: Int) { self.init(String(number)) }
+    package init(_ number: Int) {
+        var digits = 1
+        var rest = number.magnitude
+        while rest >= 10 {
+            rest /= 10
+            digits += 1
+        }
+        self.init(count: digits + (number < 0 ? 1 : 0)) { bytes in
+            var rest = number.magnitude
+            for index in bytes.indices.reversed() {
+                bytes[index] = UInt8(ascii: "0") + UInt8(rest % 10)
+                rest /= 10
+            }
+            if number < 0 { bytes[0] = UInt8(ascii: "-") }
+        }
+    }
 
     init(_ heap: HeapBytes) {
         storage = heap.count > Inline.capacity ? .heap(heap) : heap.withBytes(Self.init(copying:)).storage
@@ -78,7 +93,7 @@ package struct ByteString: Sendable {
     }
 
     /// Returns a copy of the bytes in a range.
-    func part(_ range: Range<Int>) -> ByteString {
+    package func part(_ range: Range<Int>) -> ByteString {
         withBytes { ByteString(copying: UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 

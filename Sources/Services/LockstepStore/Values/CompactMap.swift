@@ -28,10 +28,26 @@ struct CompactMap<Value: Packable>: ReplicatedMapProtocol {
     init() {}
 
     /// The size of the packed form; nil for a tree.
-    var packedBytes: Int? { if case .packed(let strings, _) = form { strings.byteCount } else { nil } }
+    var packedBytes: Int? { if case .packed(let strings, _) = form { strings.wideByteCount } else { nil } }
 
     var unpacked: ReplicatedMap<ByteString, Value> {
         if case .tree(let tree) = form { tree } else { ReplicatedMap(self) }
+    }
+
+    /// Creates the packed form from keys and values in turn, which must be in the order of the map.
+    init(_ strings: PackedStrings, digest: UInt64) { form = .packed(strings, digest: digest) }
+
+    /// Returns the packed form with the digest and the other state of its container in the trailer; nil for a tree.
+    func packed(with state: ByteString?) -> HeapBytes? {
+        guard case .packed(let strings, let digest) = form, let state else { return nil }
+        return strings.adding(trailer: digest, state)
+    }
+
+    /// Reverses ``packed(with:)`` without a copy.
+    static func unpack(_ bytes: HeapBytes) -> (map: CompactMap, state: ByteString) {
+        let strings = PackedStrings(storage: bytes)
+        let (digest, state) = strings.trailer
+        return (CompactMap(strings, digest: digest), state)
     }
 
     // MARK: - One key

@@ -18,7 +18,7 @@ struct Entry: Codable, AlwaysDecodable, Sendable {
     /// The time at which the key or one of its fields expires; nil if nothing does.
     var due: Int? {
         let own = deadline == Self.noDeadline ? nil : deadline
-        guard case .hash(let hash) = value, let field = hash.firstDeadline else { return own }
+        guard case .hash(.boxed(let hash)) = value, let field = hash.firstDeadline else { return own }
         return min(own ?? .max, field)
     }
 }
@@ -29,9 +29,9 @@ enum Value: Codable, Sendable {
     case string(HeapBytes)
     indirect case pages(PagedString)
     indirect case list(ListValue)
-    indirect case set(SetValue)
-    indirect case hash(HashValue)
-    indirect case sortedSet(SortedSet)
+    case set(Packed<SetValue>)
+    case hash(Packed<HashValue>)
+    case sortedSet(Packed<SortedSet>)
     indirect case stream(Stream)
 
     init(_ string: ByteString) { self = .string(string.onHeap) }
@@ -53,9 +53,9 @@ enum Value: Codable, Sendable {
         case .string(let bytes): bytes.count
         case .pages(let string): string.count
         case .list(let list): list.count
-        case .set(let set): set.count
-        case .hash(let hash): hash.count
-        case .sortedSet(let set): set.count
+        case .set(let set): set.contents.count
+        case .hash(let hash): hash.contents.count
+        case .sortedSet(let set): set.contents.count
         case .stream(let stream): stream.entries.count
         }
     }

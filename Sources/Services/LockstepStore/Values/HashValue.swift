@@ -95,10 +95,20 @@ extension HashValue.Field: Packable {
 extension HashValue: Container {
     init?(_ value: Value) {
         guard case .hash(let hash) = value else { return nil }
-        self = hash
+        self = hash.contents
     }
 
-    var value: Value { .hash(self) }
+    var value: Value { .hash(Packed(self)) }
     var isEmpty: Bool { fields.isEmpty }
     var digest: UInt64 { fields.digest &+ deadlines.digest }
+}
+
+extension HashValue: PackableContainer {
+    var packed: HeapBytes? { deadlines.isEmpty ? fields.packed(with: lastNumber.packed) : nil }
+
+    init(packed: HeapBytes) {
+        let (map, state) = CompactMap<Field>.unpack(packed)
+        fields = map
+        lastNumber = Int(packed: state)
+    }
 }

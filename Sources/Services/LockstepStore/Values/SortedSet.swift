@@ -104,10 +104,10 @@ struct SortedSet: Sendable {
 extension SortedSet: Container {
     init?(_ value: Value) {
         guard case .sortedSet(let set) = value else { return nil }
-        self = set
+        self = set.contents
     }
 
-    var value: Value { .sortedSet(self) }
+    var value: Value { .sortedSet(Packed(self)) }
     var isEmpty: Bool { scores.isEmpty }
     var digest: UInt64 { scores.digest }
 }
@@ -135,5 +135,15 @@ extension SortedSet: Codable, WireCodable {
     func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
         try container.encode(scores)
+    }
+}
+
+extension SortedSet: PackableContainer {
+    var packed: HeapBytes? { if case .ranks(let ranks) = order { scores.packed(with: ranks) } else { nil } }
+
+    init(packed: HeapBytes) {
+        let (map, ranks) = CompactMap<Double>.unpack(packed)
+        scores = map
+        order = .ranks(ranks)
     }
 }

@@ -36,7 +36,7 @@ struct Stream: Codable, Sendable {
         let id: StreamID
     }
 
-    var entries = ReplicatedSortedMap<StreamID, StreamFields>()
+    var entries = StreamEntries()
     var lastID = StreamID.min
     var greatestDeletedID = StreamID.min
     /// The number of entries that were ever added.
