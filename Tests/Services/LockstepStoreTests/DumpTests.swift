@@ -51,7 +51,7 @@ struct DumpTests {
             guard let read = try? records(in: bytes).filter(\.fieldDeadlineCommands.isEmpty) else { continue }
             accepted += 1
             var writer = DumpWriter(libraries: [])
-            for record in read { writer.add(record) }
+            for record in read { #expect(writer.add(record).isEmpty) }
             #expect(try records(in: writer.finish()).map(\.contentDigest) == read.map(\.contentDigest))
         }
         #expect(accepted > 50)

@@ -24,7 +24,7 @@ STORES = pytest.mark.parametrize("options", [[], ["--shards=4"], ["--on-disk"]],
 def fill(call):
     """Writes each type in each of its encodings."""
     edges = [0, 127, 128, -1, 4095, -4096, 40_000, -(1 << 23), 1 << 31, -(1 << 63), "", "007", "x" * 63]
-    groups = [edges, edges[:10], [1, 2], ["x" * size for size in (64, 4096, 16_377, 16_378, 16_379, 70_000)], range(20_000)]
+    groups = [edges, edges[:10], [1, 2], ["x" * size for size in (64, 4096, 70_000)], range(20_000)]
     for database, elements in enumerate(groups):
         call("SELECT", database)
         pairs = [word for number, element in enumerate(elements) for word in (number / 3, element)]

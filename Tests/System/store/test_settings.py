@@ -1,7 +1,6 @@
 """The recipes of docs/store/settings.md: users, eviction, notifications, functions and statistics."""
 
 import re
-import time
 
 import pytest
 
@@ -157,12 +156,10 @@ def test_all_consumers_get_their_entries_and_the_end_of_their_stream():
         assert sorted(str(consumer.read())[:7] for consumer in consumers) == ["NOGROUP"] * 3 + ["[[b's',"] * 5
 
 
-def test_a_restart_does_not_repeat_all_scripts():
+def test_scripts_make_a_snapshot_due_although_they_write_almost_nothing():
     with Store() as store:
         call = store.connect(0)
-        for _ in range(300):
-            call("EVAL", "for n = 1, 3e6 do end", 0)
-        time.sleep(1)
-        store.kill(*NODES)
-        store.start_all()
-        assert int(re.findall(r"group=store/0 .*replayed=(\d+)", store.path("0.log").read_text())[-1]) < 150
+        snapshots = [set(store.path(node).glob("snapshot-*")) for node in NODES]
+        for _ in range(10):
+            call("EVAL", "for n = 1, 1e8 do end", 0)
+        until(lambda: all(set(store.path(node).glob("snapshot-*")) - snapshots[node] for node in NODES))

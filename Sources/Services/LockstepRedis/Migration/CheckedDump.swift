@@ -6,6 +6,8 @@ struct CheckedDump {
     /// The most keys of one load.
     private static let keysMax = 4096
 
+    private static let exportedCommands = [String](words: "select hpexpireat pexpireat xadd xsetid xgroup xclaim")
+
     private let file: DumpFile
     /// The size of the dump. The commands of an export may follow it.
     private let size: Int
@@ -31,7 +33,7 @@ struct CheckedDump {
             libraries = try LibraryChange(adding: reader.libraries)
             var loaded: [FunctionLibrary] = []
             try libraries.apply(to: &loaded)
-            try await forEachBatchOfCommands { _, _ in }
+            try await forEachBatchOfCommands { _, _, _ in }
         } catch {
             throw MigrationError("Nothing was changed, because \(name) cannot be imported. \(error)")
         }
@@ -47,7 +49,9 @@ struct CheckedDump {
         }
         for dump in dumps {
             try await dump.loadKeys(with: target, progress)
-            try await dump.forEachBatchOfCommands { try await target.apply($0, in: $1, from: "", to: "") }
+            try await dump.forEachBatchOfCommands {
+                try await target.apply($0, in: $1.database, from: target.position(), to: $2.text)
+            }
         }
         progress.say("Imported \(dumps.reduce(0) { $0 + $1.keyCount }) keys.")
     }
@@ -73,16 +77,19 @@ struct CheckedDump {
         for load in loads { try await load.value }
     }
 
-    /// Passes the commands after the dump to `body`, with the database in which they begin.
-    private func forEachBatchOfCommands(_ body: ([[ByteString]], Int) async throws -> Void) async throws {
+    /// Passes the commands after the dump to `body`, with the positions before and after them.
+    private func forEachBatchOfCommands(
+        _ body: ([[ByteString]], ReplicationStream.Position, ReplicationStream.Position) async throws -> Void
+    ) async throws {
         var stream = ReplicationStream(at: .init(id: "", offset: size, database: 0))
         var rest = size..<file.size
         var position = stream.position
         while !rest.isEmpty {
             let steps = try stream.read(file.readChunk(of: &rest))
-            guard steps.allSatisfy({ ["select", "hpexpireat"].contains($0.command?.name) }) else { break }
-            try await body(steps.map(\.words), position.database)
-            position = steps.last?.position ?? position
+            guard steps.allSatisfy({ Self.exportedCommands.contains($0.command?.name ?? "") }) else { break }
+            guard let end = steps.last?.position else { continue }
+            try await body(steps.map(\.words), position, end)
+            position = end
         }
         guard position.offset == file.size else {
             throw MigrationError(

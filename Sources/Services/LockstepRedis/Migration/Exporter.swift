@@ -30,15 +30,14 @@ package struct Exporter {
         var count = 0
         try await namespace.export { records in
             for record in records {
-                writer.add(record)
-                guard case let deadlines = record.fieldDeadlineCommands, !deadlines.isEmpty else { continue }
+                guard case let further = writer.add(record), !further.isEmpty else { continue }
                 guard let commands else {
                     throw MigrationError(
-                        "\(record.key.title) has fields that expire, for which Redis and Valkey have no common dump. Run `lockstep store export appendonly.aof`."
+                        "\(record.key.title) has fields that expire, or an entry, for which Redis and Valkey have no common dump. Run `lockstep store export appendonly.aof`."
                     )
                 }
                 var encoded = Reply()
-                for words in [["SELECT", ByteString(record.key.database)]] + deadlines { encoded.strings(words) }
+                for words in [["SELECT", ByteString(record.key.database)]] + further { encoded.strings(words) }
                 try commands.append(encoded.bytes)
             }
             count += records.count

@@ -34,11 +34,15 @@ package final class Importer {
 
     private func isUnfinished() async throws -> Bool { try await namespace.serverSettings().importer != nil }
 
+    private func hasCopyOfPrimary() async throws -> Bool {
+        try await ReplicationStream.Position(text: begin().position()) != nil
+    }
+
     /// Checks some dumps, and then loads them.
     package func load(files paths: [String]) async throws {
         var dumps: [CheckedDump] = []
         for path in paths { dumps.append(try await CheckedDump(DumpFile(reading: path), named: path, progress)) }
-        guard try await begin().position().isEmpty else {
+        guard try await !hasCopyOfPrimary() else {
             throw MigrationError("The store has the copy of a primary. Add --replace to delete that copy.")
         }
         try await CheckedDump.load(dumps, with: begin(), progress)
@@ -48,7 +52,7 @@ package final class Importer {
     /// Ends an unfinished import, and keeps the keys that it has brought.
     package func stop() async throws {
         guard try await isUnfinished() else { return progress.say("No import is running.") }
-        let isWhole = try await !begin().position().isEmpty
+        let isWhole = try await hasCopyOfPrimary()
         try await begin().finish()
         progress.say(
             "The store takes writes. "

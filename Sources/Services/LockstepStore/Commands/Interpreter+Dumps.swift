@@ -19,7 +19,7 @@ extension Command {
 
 extension Interpreter {
     fileprivate func dump() throws {
-        reply.string(try keys.entry(arguments.next()).map { DumpWriter.payload(of: $0.value) })
+        reply.string(try keys.entry(arguments.next()).map { try DumpWriter.payload(of: $0.value) })
     }
 
     fileprivate func restore() throws {

@@ -18,8 +18,9 @@ package struct DumpWriter {
         write(libraries)
     }
 
-    /// Adds a key without the deadlines of its fields, for which the servers have no common type.
-    package mutating func add(_ record: KeyRecord) {
+    /// Adds a key as far as the servers have a common form for it, and returns the commands that add the rest.
+    package mutating func add(_ record: KeyRecord) -> [[ByteString]] {
+        guard record.value.isPortable else { return record.streamCommands }
         if exchange(&database, with: record.key.database) != record.key.database {
             bytes.append(RDB.Opcode.selectDB.rawValue)
             write(record.key.database)
@@ -31,6 +32,7 @@ package struct DumpWriter {
         bytes.append(Self.type(of: record.value).rawValue)
         write(record.key.name)
         write(record.value, withFieldDeadlines: false)
+        return record.fieldDeadlineCommands
     }
 
     /// Returns the bytes since the last call.
@@ -52,7 +54,11 @@ package struct DumpWriter {
     }
 
     /// Returns the reply of `DUMP`. A hash with fields that expire gets the type of Valkey 9.
-    static func payload(of value: Value) -> ByteString {
+    static func payload(of value: Value) throws(CommandError) -> ByteString {
+        guard value.isPortable else {
+            throw CommandError(
+                "The stream has no dump that all servers read. Use XRANGE, or `lockstep store export appendonly.aof`.")
+        }
         let hasDeadlines = HashValue(value)?.firstDeadline != nil
         var writer = DumpWriter()
         writer.bytes.append((hasDeadlines ? .hash2 : type(of: value)).rawValue)

@@ -8,7 +8,13 @@ struct Listpack {
 
     /// Returns the size of the length that follows an element, for walks from the end.
     private static func backlenSize(of size: Int) -> Int {
-        1 + [128, 16383, 2_097_151, 268_435_455].count { size >= $0 }
+        1 + (1...4).count { size >> (7 * $0) > 0 }
+    }
+
+    /// Returns false for a string after which the releases of Redis and Valkey expect lengths of different sizes.
+    static func isPortable(_ string: ByteString) -> Bool {
+        let size = 5 + string.count
+        return size < 128 || backlenSize(of: size) == backlenSize(of: size + 1)
     }
 
     /// Reads a string that holds a listpack, and returns its elements. Integers become their digits.
@@ -21,7 +27,9 @@ struct Listpack {
         while case let start = input.position, case let first = try input.byte(), first != end {
             try outer.charge(0)
             elements.append(try element(after: first, in: &input))
-            _ = try input.bigEndian(backlenSize(of: input.position - start))
+            let size = backlenSize(of: input.position - start)
+            // Some releases begin some lengths with a zero.
+            _ = try input.bigEndian(input.byte() == 0 ? size : size - 1)
         }
         let hasCount = count == elements.count || count == UInt16.max
         guard totalBytes == bytes.count, input.position == bytes.count, hasCount else {

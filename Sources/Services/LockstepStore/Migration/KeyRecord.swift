@@ -71,14 +71,6 @@ package struct KeyRecord: Codable, Sendable {
         return (part, bytes, end < count ? end : nil)
     }
 
-    /// The commands that give the fields of a hash their deadlines.
-    package var fieldDeadlineCommands: [[ByteString]] {
-        guard let hash = HashValue(value), hash.firstDeadline != nil else { return [] }
-        return hash.pairs.compactMap { field, _ in
-            hash.deadline(of: field).map { ["HPEXPIREAT", name, ByteString($0), "FIELDS", "1", field] }
-        }
-    }
-
     /// A hash of all that a replica of Redis has in common with its primary. It leaves out the order of insertion, the form of a
     /// HyperLogLog, and the times and counters of consumers.
     package var contentDigest: UInt64 {
