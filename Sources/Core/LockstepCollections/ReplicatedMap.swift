@@ -119,7 +119,7 @@ extension ReplicatedMap {
     /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable
     package mutating func insert(_ value: Value, for key: Key, digest: UInt64) -> Bool {
-        entries.insert(value, for: HashedKey(key, digest: digest))
+        entries.insert(value, for: HashedKey(key, digest: digest), isLikelyLast: true)
     }
 
     @inlinable

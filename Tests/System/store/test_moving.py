@@ -10,11 +10,13 @@ from pathlib import Path
 import celery
 import pytest
 
+from harness.ports import free_ports
 from harness.processes import run, run_lockstep
 from harness.programs import LOCKSTEP
 from harness.store import NODES, Store
 from harness.waiting import repeating, until
 from store.random_commands import Generator
+from store.squares import SENTINEL_OPTIONS
 
 FAR = 4_000_000_000_000
 LIBRARY = "#!lua name=shop\nredis.register_function('seven', function() return 7 end)"
@@ -228,12 +230,24 @@ def test_the_cutover_finds_and_replaces_a_key_that_the_stream_has_left_out(valke
         assert store.connect(0)("INCR", "hidden") == 2
 
 
+def test_the_cutover_refuses_a_client_that_only_deletes_a_replica_and_a_part_of_a_cluster(valkey, start_peer):
+    with Store() as store:
+        valkey("MSET", *range(20_000))
+        keys = itertools.count()
+        with repeating(lambda: valkey("GETDEL", next(keys)), pause=0.01):
+            assert "GETDEL" in refusal(store, *source(valkey), "--cutover")
+        replica = start_peer("--replicaof", "127.0.0.1", valkey.port)
+        until(lambda: b"master_link_status:up" in replica("INFO"))
+        assert "is a replica" in refusal(store, *source(replica), "--cutover")
+        assert "Redis Cluster" in refusal(store, *source(start_peer("--cluster-enabled", "yes", "--cluster-port", *free_ports(1))))
+
+
 def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, start_peer, processes, tmp_path):
     tasks = {}
 
     def connect(url):
         app = celery.Celery(broker=url, backend=url)
-        app.conf.broker_transport_options = app.conf.result_backend_transport_options = {"master_name": "mymaster"}
+        app.conf.broker_transport_options = app.conf.result_backend_transport_options = SENTINEL_OPTIONS
         return app
 
     def start_worker(url):
@@ -255,7 +269,7 @@ def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, sta
         worker.terminate()
         worker.wait(60)
 
-    with Store() as store:
+    with Store(password="secret") as store:
         app = connect(f"redis://127.0.0.1:{valkey.port}")
         worker = start_worker(app.conf.broker_url)
         with repeating(send, pause=0.01):
@@ -266,7 +280,7 @@ def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, sta
         assert "differs" not in command(store, *source(valkey), "--cutover")
         valkey.process.end()
 
-        app = connect(";".join(f"sentinel://127.0.0.1:{port}" for port in store.ports))
+        app = connect(";".join(f"sentinel://:secret@127.0.0.1:{port}" for port in store.ports))
         worker = start_worker(app.conf.broker_url)
         for node in NODES * 2:
             with repeating(send, pause=0.01):

@@ -86,6 +86,15 @@ def test_a_cache_takes_four_times_its_memory_and_keeps_the_keys_that_the_policy_
         assert figure(writer, "evicted_keys") > 0 and store.peak() < CONTAINER
 
 
+def test_a_cache_of_small_values_makes_room_for_large_values():
+    with LimitedStore() as store:
+        call = store.connect(0)
+        call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        for start in range(0, 700_000, 500):
+            assert call("MSET", *(word for key in range(start, start + 500) for word in (key, VALUE[:250]))) == "OK"
+        assert {call("SET", f"large {number}", VALUE * 10) for number in range(3000)} == {"OK"}
+
+
 @pytest.mark.quick
 def test_statistics_the_slow_log_and_a_monitor_see_each_path_of_a_command():
     with Store() as store:
@@ -163,3 +172,17 @@ def test_scripts_make_a_snapshot_due_although_they_write_almost_nothing():
         for _ in range(10):
             call("EVAL", "for n = 1, 1e8 do end", 0)
         until(lambda: all(set(store.path(node).glob("snapshot-*")) - snapshots[node] for node in NODES))
+
+
+@pytest.mark.quick
+def test_a_library_is_not_taken_for_a_script_nor_loaded_for_long_nor_dropped_by_an_import(tmp_path):
+    library = "#!lua" + " " * 200 + "name=l\nredis.register_function{function_name='f', flags={'no-writes'}, callback=function() return 7 end}"
+    with Store() as store:
+        call = store.connect(0)
+        assert "timeout" in call("FUNCTION", "LOAD", library + " for n = 1, 3e7 do end")
+        call("SCRIPT", "LOAD", library)
+        call("FUNCTION", "LOAD", library)
+        run_lockstep("store export", tmp_path / "dump.rdb", "--cluster", store.cluster)
+        with pytest.raises(AssertionError, match="functions already"):
+            run_lockstep("store import", tmp_path / "dump.rdb", "--cluster", store.cluster)
+        assert [store.connect(node)("FCALL_RO", "f", 0) for node in NODES] == [7] * 3

@@ -145,6 +145,7 @@ extension WireWriter {
 
 extension WireReader {
     /// Reads a value. An error that the type's own `init(from:)` throws passes through.
+    @inlinable
     public mutating func read<T: Decodable>(_ type: T.Type = T.self) throws -> T {
         guard let type = T.self as? any WireReadable.Type else { return try readTree(T.self) }
         return try read(T.self, as: type)
@@ -185,12 +186,14 @@ extension WireReader {
         return try T(wire: &self)
     }
 
+    @inlinable
     mutating func read<T, W: WireReadable>(_ type: T.Type, as wire: W.Type) throws -> T {
         // W is T: it was cast from it.
         unsafeBitCast(try W(wire: &self), to: T.self)
     }
 
     /// Reads a value through its `init(from:)`. The form is checked first, so that the type sees no malformed input.
+    @usableFromInline
     mutating func readTree<T: Decodable>(_ type: T.Type) throws -> T {
         var end = self
         try end.skip()

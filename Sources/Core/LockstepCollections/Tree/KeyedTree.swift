@@ -142,8 +142,10 @@ struct KeyedTree<Key: TreeKey, Value: Encodable & Sendable>: Sendable {
 
     /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable
-    mutating func insert(_ value: Value, for key: Key) -> Bool {
-        guard tree.insert(value, for: key, at: ByKey(key)) else { return false }
+    mutating func insert(_ value: Value, for key: Key, isLikelyLast: Bool = false) -> Bool {
+        guard isLikelyLast && tree.append(value, for: key) || tree.insert(value, for: key, at: ByKey(key)) else {
+            return false
+        }
         digest &+= Self.digest(key, value)
         return true
     }

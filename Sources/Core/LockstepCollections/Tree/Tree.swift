@@ -51,12 +51,24 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     mutating func insert(_ value: consuming Value, for key: Key, at locator: some Locator<Key>) -> Bool {
         var locator = locator
         guard root.insert(Node.Entry(key, value, stamp: tick()), at: &locator) else { return false }
-        count += 1
-        if root.size > Node.sizeMax {
-            root = Node(children: [Node.Child(root)])
-            root.splitIfNeeded(at: 0)
-        }
+        noteInsertion()
         return true
+    }
+
+    /// Adds an entry without a search. Returns false, and adds nothing, unless its key is the greatest.
+    @inlinable
+    mutating func append(_ value: consuming Value, for key: Key) -> Bool where Key: Comparable {
+        guard root.append(Node.Entry(key, value, stamp: tick())) else { return false }
+        noteInsertion()
+        return true
+    }
+
+    @inlinable
+    mutating func noteInsertion() {
+        count += 1
+        guard root.size > Node.sizeMax else { return }
+        root = Node(children: [Node.Child(root)])
+        root.splitIfNeeded(at: 0)
     }
 
     /// Removes the entry that `locator` finds, which must exist. Returns its value, unless that was taken.

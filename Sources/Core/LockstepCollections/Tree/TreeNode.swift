@@ -105,6 +105,22 @@ struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
         return true
     }
 
+    /// Adds an entry after all others, as a snapshot does. Returns false, and adds nothing, unless its key is the greatest.
+    @inlinable
+    mutating func append(_ entry: Entry) -> Bool where Key: Comparable {
+        guard !isLeaf else {
+            guard entries.isEmpty || entries[entries.count - 1].key < entry.key else { return false }
+            if entries.count >= Self.sizeMin { entries.reserveCapacity(Self.sizeMax + 1) }
+            entries.append(entry)
+            return true
+        }
+        let slot = children.count - 1
+        guard children[slot].node.append(entry) else { return false }
+        children[slot].count += 1
+        splitIfNeeded(at: slot)
+        return true
+    }
+
     /// Removes an entry, which must exist, and stamps a neighbor.
     @inlinable
     mutating func remove(at locator: inout some Locator<Key>, stamp: UInt32) -> Entry {

@@ -89,23 +89,27 @@ final class Evictor {
         let otherBytes = await min(max(0, node.memory.used - Self.liveBytes), limit / 3, 128 << 20)
         let target = (limit - otherBytes) / 4 * 3
         var formerBytes = Int.max
+        var lastRoom = ContinuousClock.now
         while true {
             second = UInt32(clamping: Timestamp.present.milliseconds / 1000)
             if !unreported.isEmpty { await broadcaster.hint(.used(exchange(&unreported, with: []))) }
             let start = ContinuousClock.now
-            let bytes = await Self.liveBytes
-            let pause = max(Self.period, (ContinuousClock.now - start) * 10)
-            // A snapshot keeps the memory of evicted keys for a while. So a period evicts only the growth, and a little more.
+            // A snapshot keeps the memory of evicted keys for a while. So a period evicts only the growth, and a step more.
             let step = limit / 500
-            let isAtLimit = node.freeContainerBytes.map { $0 <= limit / 4 + limit / 20 } == true
-            let wanted = min(max(bytes - target, isAtLimit ? step : 0), max(0, bytes - formerBytes) + step)
-            formerBytes = bytes
-            if wanted > 0 {
-                // The next period tries again.
-                try? await evict(bytes: wanted)
-                formerBytes = await min(bytes, Self.liveBytes)
+            var pause = Self.period
+            // After a failure to evict, the next period tries again.
+            if node.freeContainerBytes.map({ $0 <= limit / 4 + limit / 20 }) == true {
+                // Scattered victims free few pages, and writers wait. So the step doubles each second.
+                try? await evict(bytes: step << min(Int((start - lastRoom) / .seconds(1)), 5))
+            } else {
+                let bytes = await Self.liveBytes
+                pause = max(pause, (ContinuousClock.now - start) * 10)
+                let wanted = min(bytes - target, max(0, bytes - formerBytes) + step * Int(pause / Self.period))
+                if wanted > 0 { try? await evict(bytes: wanted) }
+                formerBytes = await wanted > 0 ? min(bytes, Self.liveBytes) : bytes
+                lastRoom = .now
             }
-            try await Task.sleep(for: pause)
+            try await Task.sleep(for: min(pause, .seconds(1)))
         }
     }
 

@@ -8,8 +8,6 @@ final class Follower {
 
     /// The position that the store has reached.
     private(set) var position: ReplicationStream.Position
-    /// The last command that a client of the primary must have sent. The primary itself deletes what expires.
-    var lastWrite: [ByteString]?
 
     private let link: PrimaryLink
     private let target: Import
@@ -63,9 +61,6 @@ final class Follower {
         do {
             var commands: [[ByteString]] = []
             for step in steps where !step.isIgnored {
-                if !["select", "del", "unlink", "hdel", "pfcount"].contains(step.command?.name) {
-                    lastWrite = step.words
-                }
                 if try await !applyOutsideTransaction(step) { commands.append(step.words) }
             }
             try await target.apply(commands, in: position.database, from: position.text, to: next.text)

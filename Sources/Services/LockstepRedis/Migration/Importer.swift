@@ -80,6 +80,7 @@ package final class Importer {
     /// Catches up with a primary that has no writers, compares all keys, and lets the store take writes.
     package func cutOver(from primary: Primary) async throws {
         let follower = try await connect(to: primary)
+        let before = try await PrimaryLink(to: primary).info()
         let (position, file) = try await PrimaryLink(to: primary).synchronize(after: nil, progress)
         let quietEnd = ContinuousClock.now + Self.quietTime
         guard let file, position.id == follower.position.id, position.offset >= follower.position.offset else {
@@ -95,14 +96,22 @@ package final class Importer {
                 throw MigrationError("The store still differs from the primary. Keep using the primary.")
             }
         }
-        follower.lastWrite = nil
+
         try await Task.sleep(until: quietEnd)
-        try await follower.follow(upTo: PrimaryLink(to: primary).presentOffset())
-        if let write = follower.lastWrite {
+        let after = try await PrimaryLink(to: primary).info()
+        guard before["role"] == "master", after["role"] == "master", let end = Int(after["master_repl_offset"] ?? "")
+        else {
             throw MigrationError(
-                "The primary still has a writer, which has sent \(write.prefix(2).map(\.excerpt).joined(separator: " ")). Stop all writers, and run the cutover again."
+                "\(primary.address) is a replica, and may lack the last writes. Run the cutover with its primary.")
+        }
+        // The stream does not tell a client's deletion from an expiry, but the counters do.
+        let writes = Command.all.filter { CommandCategory.write.contains($0.name, of: $0) }.map(\.name)
+        if let write = writes.first(where: { before["cmdstat_\($0)"] != after["cmdstat_\($0)"] }) {
+            throw MigrationError(
+                "The primary still has a writer, which has sent \(write.uppercased()). Stop all writers, and run the cutover again."
             )
         }
+        try await follower.follow(upTo: end)
         try await begin().finish()
         progress.say("All \(dump.keyCount) keys are equal. The store takes writes.")
     }
@@ -116,6 +125,10 @@ package final class Importer {
     /// Resumes at the store's position, or else loads the primary's dump.
     private func connect(to primary: Primary) async throws -> Follower {
         let link = try await PrimaryLink(to: primary)
+        guard try await link.info()["cluster_enabled"] != "1" else {
+            throw MigrationError(
+                "\(primary.address) is one node of a Redis Cluster. Import the dumps of all its primaries together.")
+        }
         if !replaces, try await isUnfinished() { _ = try await begin() }
         var (position, file) = try await link.synchronize(after: .init(text: target?.position() ?? ""), progress)
         if let file {

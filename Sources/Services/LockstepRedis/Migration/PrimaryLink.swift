@@ -19,6 +19,7 @@ package struct Primary {
 /// A connection on which this process is a replica of a primary.
 final class PrimaryLink {
     private static let lineBytesMax = 4096
+    private static let infoBytesMax = 1 << 20
 
     let input = Spool()
     private let channel: any Channel
@@ -64,7 +65,7 @@ final class PrimaryLink {
         let reply = try await line()
         guard !reply.hasPrefix("-") else {
             throw MigrationError(
-                "The primary refuses \(words[0]): \(reply.dropFirst())",
+                "The primary refuses \(words[0]): \(reply.dropFirst()) Check --password-file, and the rights of --user.",
                 isOfLink: reply.hasPrefix("-LOADING") || reply.hasPrefix("-NOMASTERLINK"))
         }
         return reply
@@ -74,13 +75,16 @@ final class PrimaryLink {
         MigrationError("The server has sent \"\(line.prefix(80))\". Name a server of Redis or Valkey.")
     }
 
-    /// Returns the number of bytes that the primary's stream has had so far. The link is of no further use then.
-    func presentOffset() async throws -> Int {
-        let name = "master_repl_offset:"
-        var line = try await call(["INFO", "replication"])
-        while !line.hasPrefix(name) { line = try await self.line() }
-        guard let offset = Int(line.dropFirst(name.count)) else { throw Self.unexpected(line) }
-        return offset
+    /// Returns the fields of `INFO`.
+    func info() async throws -> [String: String] {
+        let header = try await call(["INFO", "all"])
+        guard let size = Int(header.dropFirst()), size <= Self.infoBytesMax else { throw Self.unexpected(header) }
+        var bytes: [UInt8] = []
+        while bytes.count < size { bytes += try await input.read(atMost: size - bytes.count) }
+        let fields = [String](words: String(decoding: bytes, as: UTF8.self)).map {
+            $0.split(separator: ":", maxSplits: 1)
+        }
+        return Dictionary(fields.filter { $0.count == 2 }.map { (String($0[0]), String($0[1])) }) { $1 }
     }
 
     /// Asks for the stream after a position. Returns the position at which the stream begins, and a dump if that is another one.

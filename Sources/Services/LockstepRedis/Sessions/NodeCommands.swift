@@ -58,13 +58,19 @@ enum NodeCommands {
     /// The commands of Valkey 9 that the store does not have.
     static let absent: Set<String> = [
         "bgrewriteaof", "commandlog", "debug", "failover", "lolwut", "migrate", "module", "object", "pfdebug",
-        "pfselftest", "psync", "replicaof", "restore-asking", "shutdown", "slaveof",
+        "pfselftest", "psync", "replicaof", "shutdown", "slaveof",
     ]
+
+    /// Commands and categories of Redis 8 that the store does not have.
+    static let absentOfRedis = [String](
+        words:
+            "digest hotkeys xackdel xcfgset xdelex xnack @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk"
+    )
 
     /// Subcommands of Valkey 9 that the store does not have, and that rules of users often name.
     static let absentSubcommands = [String](
         words:
-            "caching capa debug docs doctor getkeysandflags graph help histogram load malloc-stats purge replicas rewrite shards stats"
+            "caching capa debug docs doctor getkeysandflags graph help histogram import-source load malloc-stats purge replicas rewrite shards stats"
     )
 }
 

@@ -163,12 +163,18 @@ extension Rights.Selector {
         }
         let parts = text.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
         let command = NodeCommands.known.first { $0.name == parts[0] }
-        guard command != nil || NodeCommands.absent.contains(parts[0]) else { throw .unknownName }
+        guard command != nil || NodeCommands.absent.contains(parts[0]) || NodeCommands.absentOfRedis.contains(parts[0])
+        else { throw .unknownName }
+        guard parts.count <= 2 || command?.subcommands[ByteString(parts[1]).uppercased] != nil else {
+            throw .unknownName
+        }
         guard parts.count <= 2 else { throw RuleError(reason: "Allowing first-arg of a subcommand is not supported") }
         guard parts.count == 2 else { return .command(text, firstArgument: nil) }
         let first = ByteString(parts[1]).uppercased
         let hasSubcommands = command?.subcommands.isEmpty == false
-        let isSubcommand = command?.subcommands[first] != nil || NodeCommands.absentSubcommands.contains(parts[1])
+        let isSubcommand =
+            command?.subcommands[first] != nil || NodeCommands.absentSubcommands.contains(parts[1])
+            || parts[0] == "cluster"
         guard hasSubcommands ? isSubcommand : allowing || command == nil else { throw .unknownName }
         return .command(parts[0], firstArgument: first)
     }

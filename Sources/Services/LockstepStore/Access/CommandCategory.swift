@@ -46,7 +46,8 @@ package enum CommandCategory: String, CaseIterable, Codable, Sendable {
                     "asking auth client command echo hello ping quit readonly readwrite reset select sentinel wait waitaof"
             )
         case .admin: .init(words: Self.adminNames)
-        case .dangerous: Self.admin.names + sorts + .init(words: "flushall flushdb info keys restore swapdb")
+        case .dangerous:
+            Self.admin.names + sorts + .init(words: "flushall flushdb info keys restore restore-asking swapdb")
         case .fast: .init(words: Self.fastNames)
         case .slow: []
         }

@@ -24,6 +24,8 @@ package final class Command: Sendable {
         package static let publishes = Flags(rawValue: 1 << 6)
         /// The command may use keys that are not among its arguments, or the cache of scripts.
         static let undeclaredKeys = Flags(rawValue: 1 << 7)
+        /// The command is linear at worst, and from level 5 on counts only the elements that it has visited.
+        static let searches: Flags = [linear, Flags(rawValue: 1 << 8)]
     }
 
     /// The places of a command's keys among its name and arguments.

@@ -108,13 +108,18 @@ extension Interpreter {
     private func forEachByte(
         of string: StringValue, in bits: Range<Int>, inverted: Bool = false, _ body: (Int, UInt8) -> Bool
     ) {
-        let indices = bits.lowerBound / 8..<(bits.upperBound + 7) / 8
-        string.bytes(in: indices).withBytes { bytes in
-            for (index, byte) in zip(indices, bytes) {
-                let mask =
-                    UInt8.max >> max(0, bits.lowerBound - 8 * index) & .max << max(0, 8 * index + 8 - bits.upperBound)
-                guard body(index, (inverted ? ~byte : byte) & mask) else { return }
+        var rest = bits.lowerBound / 8..<(bits.upperBound + 7) / 8
+        while !rest.isEmpty {
+            let indices = rest.prefix(PagedString.pageBytes)
+            let goesOn = string.bytes(in: indices).withBytes { bytes in
+                zip(indices, bytes).allSatisfy { index, byte in
+                    let mask =
+                        UInt8.max >> max(0, bits.lowerBound - 8 * index) & .max
+                        << max(0, 8 * index + 8 - bits.upperBound)
+                    return body(index, (inverted ? ~byte : byte) & mask)
+                }
             }
+            rest = rest.dropFirst(goesOn ? indices.count : rest.count)
         }
     }
 

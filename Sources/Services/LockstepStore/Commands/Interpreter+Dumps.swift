@@ -5,6 +5,7 @@ extension Command {
     static let dumps = [
         Command("dump", 2, .linear, level: 5) { try $0.dump() },
         Command("restore", -4, [.grow, .noScript], level: 5) { try $0.restore() },
+        Command("restore-asking", -4, [.grow, .noScript], level: 5) { try $0.restore() },
     ]
 
     /// The commands that only nodes and imports send.

@@ -257,7 +257,10 @@ extension Interpreter {
         guard arguments.all[1].integer != nil else { throw CommandError("invalid first DB index") }
         guard arguments.all[2].integer != nil else { throw CommandError("invalid second DB index") }
         let (one, other) = try (arguments.database(), arguments.database())
-        guard local.containsAll else { throw CommandError.limit("SWAPDB needs a store with one shard. Use MOVE.") }
+        // The order of the agenda is a setting, and only shard 0 changes those.
+        guard local.containsAll, local.shardIndex == 0 else {
+            throw CommandError.limit("SWAPDB needs a store with one shard. Use MOVE.")
+        }
         if one != other { try keys.swapDatabases(one, other) }
         reply.ok()
     }

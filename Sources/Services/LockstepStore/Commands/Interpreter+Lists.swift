@@ -19,10 +19,10 @@ extension Command {
         Command("llen", 2) { try $0.reply.integer($0.keys.container($0.arguments.next(), ListValue.self)?.count ?? 0) },
         Command("lindex", 3) { try $0.getElement() },
         Command("lrange", 4) { try $0.getElements() },
-        Command("lpos", -3, .linear) { try $0.findElements() },
+        Command("lpos", -3, .searches) { try $0.findElements() },
         Command("lset", 4, .grow) { try $0.setElement() },
-        Command("linsert", 5, [.grow, .linear]) { try $0.insertElement() },
-        Command("lrem", 4, [.write, .linear]) { try $0.removeElements() },
+        Command("linsert", 5, [.grow, .searches]) { try $0.insertElement() },
+        Command("lrem", 4, [.write, .searches]) { try $0.removeElements() },
         Command("ltrim", 4, .write) { try $0.trimList() },
     ]
 }
@@ -44,19 +44,23 @@ extension ListValue {
         return indices.contains(index) ? index : nil
     }
 
-    /// Returns up to `limit` indices of an element, among the `length` elements at one end.
-    fileprivate func indices(of element: ByteString, fromHead: Bool, limit: Int, within length: Int = .max) -> [Int] {
-        var found: [Int] = []
-        for offset in 0..<Swift.min(count, length) {
-            guard found.count < limit else { break }
-            let index = fromHead ? offset : count - 1 - offset
-            if self[index] == element { found.append(index) }
-        }
-        return found
-    }
 }
 
 extension Interpreter {
+    /// Returns up to `limit` indices of an element, among the `length` elements at one end.
+    private func find(_ element: ByteString, in list: ListValue, fromHead: Bool, limit: Int, within length: Int = .max)
+        -> [Int]
+    {
+        var found: [Int] = []
+        for offset in 0..<min(list.count, length) {
+            guard found.count < limit else { break }
+            let index = fromHead ? offset : list.count - 1 - offset
+            if list[index] == element { found.append(index) }
+            if level >= 5 { keys.work += 16 }
+        }
+        return found
+    }
+
     fileprivate func push(atHead: Bool, creates: Bool = true) throws {
         let key = try arguments.next()
         let elements = arguments.rest()
@@ -167,7 +171,7 @@ extension Interpreter {
         let list = try keys.container(key) ?? ListValue()
         let skipped = min(abs(rank) - 1, list.count)
         let limit = count == 0 ? .max : skipped + min(count ?? 1, list.count)
-        let found = list.indices(of: element, fromHead: rank > 0, limit: limit, within: length == 0 ? .max : length)
+        let found = find(element, in: list, fromHead: rank > 0, limit: limit, within: length == 0 ? .max : length)
         if count == nil {
             reply.integer(found.dropFirst(skipped).first)
         } else {
@@ -191,7 +195,9 @@ extension Interpreter {
         let pivot = try arguments.next()
         let element = try arguments.next()
         try keys.change(key, ListValue.self) { list in
-            guard let index = list.firstIndex(of: pivot) else { return reply.integer(list.isEmpty ? 0 : -1) }
+            guard let index = find(pivot, in: list, fromHead: true, limit: 1).first else {
+                return reply.integer(list.isEmpty ? 0 : -1)
+            }
             list.insert(element, at: isBefore ? index : index + 1)
             reply.integer(list.count)
         }
@@ -202,7 +208,7 @@ extension Interpreter {
         let count = try arguments.negatableInteger()
         let element = try arguments.next()
         try keys.change(key, ListValue.self) { list in
-            let found = list.indices(of: element, fromHead: count >= 0, limit: count == 0 ? .max : abs(count))
+            let found = find(element, in: list, fromHead: count >= 0, limit: count == 0 ? .max : abs(count))
             if let first = found.min(), let last = found.max() {
                 list.replaceSubrange(first..<last + 1, with: Array(list[first...last]).filter { $0 != element })
             }

@@ -126,10 +126,11 @@ private struct LocationSearch {
             throw CommandError("member \(centerMember?.excerpt ?? "") does not exist")
         }
         let rank = { (score: Int) in set.rank(of: .init(score: Double(score), member: "")) }
-        let ranks = center.scores(north: reach.north, east: reach.east).flatMap {
+        let ranks = center.scores(north: reach.north, east: reach.east).map {
             rank($0.lowerBound)..<rank($0.upperBound)
         }
-        var found = ranks.compactMap { rank -> (element: SortedSet.Element, distance: Double)? in
+        let inside = AnySequence(ranks.joined()).lazy.compactMap {
+            rank -> (element: SortedSet.Element, distance: Double)? in
             let element = set[rank: rank]
             let place = Location(score: set[rank: rank].score)
             let corner = Location(longitude: center.longitude, latitude: place.latitude)
@@ -140,7 +141,7 @@ private struct LocationSearch {
                 : distance <= reach.north
             return isInside ? (element, distance / unit) : nil
         }
-        if flags.contains("ANY") { found = Array(found.prefix(count ?? .max)) }
+        var found = Array(inside.prefix(flags.contains("ANY") ? count ?? .max : .max))
         if isDescending != nil || count != nil && !flags.contains("ANY") {
             found.sort { isDescending == true ? $0.distance > $1.distance : $0.distance < $1.distance }
         }

@@ -299,7 +299,7 @@ final class Interpreter {
 
     /// Returns the work of a command that follows from the sizes of its values.
     private func expectedWork(of command: Command, _ words: [ByteString]) throws -> Int {
-        guard command.flags.contains(.linear) else {
+        guard command.flags.contains(.linear), level < 5 || !command.flags.contains(.searches) else {
             return command.flags.contains(.allKeys) && command.name == "keys" ? 4 * keys.entries.count : 0
         }
         return try command.keys(in: words).reduce(0) { work, key in

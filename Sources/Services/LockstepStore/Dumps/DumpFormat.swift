@@ -36,15 +36,27 @@ package struct DumpError: Error, CustomStringConvertible {
 
 /// The checksum of dumps: CRC-64 with the polynomial of Jones, reflected.
 struct CRC64 {
-    private static let table = (0..<256 as Range<UInt64>).map { byte in
-        (0..<8).reduce(byte) { crc, _ in crc >> 1 ^ (crc & 1 == 1 ? 0x95AC_9329_AC4B_C9B5 : 0) }
+    /// The remainder of each byte that 0 to 7 zeros follow, so that eight bytes take one step.
+    private static let table = (0..<8 * 256).map { (index: Int) -> UInt64 in
+        var crc = UInt64(index % 256)
+        for _ in 0..<8 * (index / 256 + 1) { crc = crc & 1 == 1 ? crc >> 1 ^ 0x95AC_9329_AC4B_C9B5 : crc >> 1 }
+        return crc
     }
 
     private(set) var value: UInt64 = 0
 
     mutating func add(_ bytes: ArraySlice<UInt8>) {
         let table = Self.table
-        value = bytes.reduce(value) { table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
+        let rest = bytes.suffix(bytes.count % 8)
+        for start in stride(from: bytes.startIndex, to: rest.startIndex, by: 8) {
+            var next: UInt64 = 0
+            for index in 0..<8 {
+                let byte = UInt8(truncatingIfNeeded: value >> (8 * index)) ^ bytes[start + index]
+                next ^= table[(7 - index) * 256 + Int(byte)]
+            }
+            value = next
+        }
+        value = rest.reduce(value) { table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
     }
 }
 

@@ -54,12 +54,13 @@ package struct DumpPayload {
     ///
     /// - Parameter bytesMax: The memory that the values may take together; nil for the size of the longest argument.
     package static func decode(in commands: inout [[ByteString]], bytesMax: Int?) {
-        let name: ByteString = "RESTORE"
+        func isRestore(_ words: [ByteString]) -> Bool {
+            guard words.count > 3, case let name = words[0].uppercased else { return false }
+            return name == "RESTORE" || name == "RESTORE-ASKING"
+        }
         var bytesLeft = min(bytesMax ?? .max, StringValue.bytesMax)
         for index in commands.indices
-        where commands[index].count > 3 && commands[index][0].count == name.count
-            && commands[index][0].uppercased == name
-        {
+        where isRestore(commands[index]) {
             let decoded: Decoded
             do {
                 var payload = try DumpPayload(commands[index][3], bytesMax: bytesLeft)

@@ -25,7 +25,8 @@ extension Keyspace {
         let rest = state.agenda.entries(from: KeyPosition(rawValue: cleanup.cursor)).lazy.map {
             (digest: $0.key.keyPosition.rawValue, element: $0.key)
         }
-        let next = ScanCursor.walk(rest, while: { $0 < AgendaCleanup.stepCount }) { key in
+        let next = ScanCursor.walk(rest, while: { $0 < AgendaCleanup.stepCount }) { listing in
+            let key = state.order.key(listedAs: listing)
             if cleanup.databases.contains(key.database), local.contains(key.keyPosition) { schedule(key) }
         }
         if let next {

@@ -25,7 +25,7 @@ extension Keyspace {
         let total = keyCount
         let sampled: [Key] =
             needingDeadline
-            ? sample(state.agenda, of: state.agenda.count)
+            ? sample(state.agenda, of: state.agenda.count).map(state.order.key)
             : state.databases.enumerated().flatMap { database, map in
                 sample(map, of: total).map { Key($0, in: database) }
             }

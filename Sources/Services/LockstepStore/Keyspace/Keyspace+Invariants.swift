@@ -32,7 +32,7 @@ extension Keyspace {
             guard revisions.allSatisfy({ $0.version < $0.end }) else {
                 throw InvariantViolation(key, "has a former state that ends before it begins")
             }
-            guard state.agenda[key] != nil else {
+            guard state.agenda[state.order.listing(of: key)] != nil else {
                 throw InvariantViolation(key, "has a history that no sweep would remove")
             }
         }
@@ -48,7 +48,7 @@ extension Keyspace {
 
     private func isScheduled(_ key: Key, by time: Int) -> Bool {
         // The agenda leaves out the time that never comes.
-        guard let scheduled = state.agenda[key] else { return time == .max }
+        guard let scheduled = state.agenda[state.order.listing(of: key)] else { return time == .max }
         return scheduled <= time
     }
 }

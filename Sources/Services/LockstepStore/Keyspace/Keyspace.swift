@@ -11,6 +11,7 @@ final class Keyspace {
         var history = KeyedMap<Key, ReplicatedArray<Revision>>()
         /// For each key of which anything expires, the first such time.
         var agenda = KeyedMap<Key, Int>()
+        var order = AgendaOrder()
         var cleanup: AgendaCleanup?
         /// The place in the replication stream that an import has reached. It has a key, so that it can join any transaction.
         var positions = KeyedMap<ByteString, ByteString>()
@@ -269,7 +270,7 @@ final class Keyspace {
         if mark.awaitedUntil > now, consequences.awaited.last != key { consequences.awaited.append(key) }
     }
 
-    /// Exchanges the keys of two databases. It takes time only for the keys that expire, or that clients watch or await.
+    /// Exchanges the keys of two databases. It takes time only for the keys that clients watch or await.
     func swapDatabases(_ one: Int, _ other: Int) throws(CommandError) {
         let both = [one, other]
         guard settings.retention == 0, !settings.subscriptions.contains(where: { both.contains($0.prefix.database) })
@@ -278,10 +279,9 @@ final class Keyspace {
                 "SWAPDB would hide changes from the history, the triggers or the watches of Swift programs. Use MOVE.")
         }
         state.databases.swapAt(one, other)
-        work += 100 * state.agenda.count
-        for (key, _) in state.agenda where both.contains(key.database) {
-            for database in both { schedule(Key(key.name, in: database)) }
-        }
+        state.order.swap(one, other)
+        // Marks and former states stay with their databases.
+        for key in state.marks.map(\.key) + state.history.map(\.key) where both.contains(key.database) { schedule(key) }
         for (key, _) in state.marks
         where both.contains(key.database) && both.contains(where: { state.databases[$0][key.name] != nil }) {
             changeMark(of: key, to: nextVersion(after: nil))
@@ -316,11 +316,12 @@ final class Keyspace {
     /// Takes the keys of some emptied databases off the agenda.
     private func clearAgenda(of databases: [Int]) {
         work += state.agenda.count
+        let databases = databases.map { state.order.listing(of: Key("", in: $0)).database }
         // An agenda on disk takes long to be read.
         let others = state.databases.allSatisfy(\.isEmpty) ? KeyedMap() : state.agenda
         // If most of the agenda belongs to these databases, building it anew is less work than removing those keys.
         guard 2 * others.count(where: { !databases.contains($0.key.database) }) < state.agenda.count else {
-            for (key, _) in others where databases.contains(key.database) { schedule(key) }
+            for (key, _) in others where databases.contains(key.database) { schedule(state.order.key(listedAs: key)) }
             return
         }
         Self.clearInBackground(&state.agenda)
@@ -420,7 +421,8 @@ final class Keyspace {
         let due = min(
             state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)
         let scheduled = due == .max ? nil : due
-        if state.agenda[key] != scheduled { state.agenda[key] = scheduled }
+        let listing = state.order.listing(of: key)
+        if state.agenda[listing] != scheduled { state.agenda[listing] = scheduled }
     }
 
     // MARK: - The past

@@ -38,6 +38,8 @@ struct Settings: Codable, Sendable {
     var historyStart: Int64 = 0
     var subscriptions: [Subscription] = []
     var server: ServerSettings?
+    /// The ``AgendaOrder``, which all shards need because keys move with their listings.
+    var agendaNumbers: [Int]?
 
     mutating func apply(_ change: Change, at time: Timestamp) throws {
         let now = time.milliseconds

@@ -268,7 +268,8 @@ distributed actor StoreShard: ResultAware {
             $0.value.inFlight == 0
         }
         return DueKeys(
-            keys: keys.map(\.key) + stuck.map(\.key) + Array(uncountedArrivals.prefix(1)),
+            keys: keys.map(\.key).map(AgendaOrder(numbers: settings?.agendaNumbers).key) + stuck.map(\.key)
+                + Array(uncountedArrivals.prefix(1)),
             next: ranks.upperBound - keys.count, total: agenda.count, needsCleanup: cleanup != nil)
     }
 
@@ -296,6 +297,7 @@ distributed actor StoreShard: ResultAware {
         let keys = interpreter.keys
         keys.settings = settings
         keys.database = database
+        keys.state.order = AgendaOrder(numbers: settings.agendaNumbers)
         keys.isQuery = reading != nil
         return try withLocalKeys { local in
             let lastUpdate = local.timeOfPassedUpdates ?? context.now
@@ -312,6 +314,10 @@ distributed actor StoreShard: ResultAware {
                 exchangeState(with: &keys.state)
                 passOn(exchange(&keys.consequences, with: .init()), from: local.shardIndex)
                 interpreter.frozenKeys.dropIdleCopies()
+                if keys.state.order.numbers != settings.agendaNumbers {
+                    self.settings?.agendaNumbers = keys.state.order.numbers
+                    self.settings?.number += 1
+                }
             }
             return try body(keys, local)
         }

@@ -19,8 +19,9 @@ package struct Import: Sendable {
         self.namespace = namespace
         let isResumed = try await namespace.serverSettings().importer != nil
         let mustBeEmpty = !replacing && !isResumed
-        let notEmpty = DumpError("The store has keys already, and nothing was changed. Add --replace to delete them.")
-        if mustBeEmpty, try await hasKeys() { throw notEmpty }
+        let notEmpty = DumpError(
+            "The store has keys or functions already, and nothing was changed. Add --replace to delete them.")
+        if mustBeEmpty, try await hasData() { throw notEmpty }
         try await outlastingOutages {
             _ = try await namespace.changeServerSettings { settings in
                 // The other import may have finished meanwhile, and clients may have written.
@@ -28,7 +29,7 @@ package struct Import: Sendable {
                 settings.importer = token
             }
         }
-        if mustBeEmpty, try await hasKeys() {
+        if mustBeEmpty, try await hasData() {
             try await finish()
             throw notEmpty
         }
@@ -59,6 +60,10 @@ package struct Import: Sendable {
                 return try await namespace.withSettings(call)
             } catch let error as LockstepError where error.isUnavailable && .now < deadline {
                 try await Task.sleep(for: Self.retryPause)
+            } catch let error as LockstepError where error.code == .overloaded && !error.isDiskNearlyFull {
+                throw DumpError(
+                    "The keys do not fit into the memory of the nodes. Raise LOCKSTEP_MEMORY_LIMIT_BYTES, or start the nodes with --on-disk."
+                )
             }
         }
     }
@@ -148,9 +153,9 @@ package struct Import: Sendable {
         return sum
     }
 
-    private func hasKeys() async throws -> Bool {
+    private func hasData() async throws -> Bool {
         for database in 0..<Key.databaseCount where try await runOnAllKeys(["dbsize"], in: database) > 0 { return true }
-        return false
+        return try await !namespace.serverSettings().libraries.isEmpty
     }
 
     private func perform(_ request: Request, with keys: [KeyPosition]) async throws -> Response {

@@ -28,7 +28,14 @@ extension Namespace {
         var next: FrozenKeys.Cursor? = .init()
         var records: [KeyRecord] = []
         while let cursor = next {
-            guard let page = try await shard.frozenPage(of: export, at: cursor) else {
+            var answer: FrozenKeys.Page?
+            do { answer = try await shard.frozenPage(of: export, at: cursor) } catch let error as LockstepError
+                where error.isUnavailable
+            {
+                // Another replica may still have the copy. The error below covers a second failure.
+                answer = try? await shard.frozenPage(of: export, at: cursor)
+            }
+            guard let page = answer else {
                 throw DumpError(
                     "The export has lost its copy of the keys, because a node has failed or the export has paused. Export again."
                 )

@@ -15,7 +15,10 @@ package struct FunctionLibrary: Codable, Sendable {
 
     package let name: ByteString
     package let source: ByteString
+    /// The key in the sandbox's cache. It differs from that of a script with the same source.
     let hash: ByteString
+    /// The instructions of loading. Each call counts them as work, because a replica may have to load the library again.
+    private(set) var work = 0
     package private(set) var functions: [Function] = []
 
     /// The source without the text of its first line.
@@ -41,10 +44,12 @@ package struct FunctionLibrary: Codable, Sendable {
         }
         name = try Self.checked(ByteString(String(words[1].dropFirst("name=".count))), of: "Library")
         self.source = source
-        hash = source.sha1
+        hash = ByteString("library \(source.sha1)")
         let body = body
         do {
-            try LuaSandbox().loadLibrary(body, hash: hash) { try register($0) }
+            let lua = try LuaSandbox()
+            try lua.loadLibrary(body, hash: hash) { try register($0) }
+            work = lua.instructionsUsed
         } catch let error as LuaSandbox.LimitExceeded {
             throw CommandError("FUNCTION LOAD timeout: the library takes more than \(error.limit).")
         }

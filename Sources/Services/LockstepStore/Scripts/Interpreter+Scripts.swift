@@ -119,6 +119,7 @@ extension Interpreter {
             guard mayWrite || flags.contains("no-writes") else {
                 throw CommandError("Can not execute a script with write flag using *_ro command.")
             }
+            keys.work += library.work
             try lua.loadLibrary(library.body, hash: library.hash)
             return try runLoaded(function.name, keyCount: keyCount, mayWrite: mayWrite, flags)
         }

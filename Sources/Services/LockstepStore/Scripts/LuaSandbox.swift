@@ -25,8 +25,9 @@ final class LuaSandbox {
     // Replicas must agree on the limits, so they are no settings.
     /// The most instructions of one script: about two seconds, in which its shard runs nothing else.
     private static let instructionsMax = 200_000_000
-    /// The instructions that the registration of a function counts as, which allows a library 4,000 functions.
-    private static let registrationCost = 50_000
+    /// The most instructions while a library is loaded, and those that the registration of a function counts as.
+    private static let loadInstructionsMax = 1_000_000
+    private static let registrationCost = 200
     /// The most memory of one script.
     private static let bytesMax = 256 << 20
     /// The most memory that the sandbox keeps between two scripts.
@@ -39,7 +40,8 @@ final class LuaSandbox {
     /// The instructions that the last run has used.
     private(set) var instructionsUsed = 0
     private let lua: OpaquePointer
-    /// The memory that the running script may take.
+    /// The limits of the running script.
+    private var allowedInstructions = LuaSandbox.instructionsMax
     private var allowedBytes = LuaSandbox.bytesMax
     private var emptyImage: [UInt8] = []
     private var images: [ByteString: [UInt8]] = [:]
@@ -71,7 +73,7 @@ final class LuaSandbox {
 
     private func restore(_ image: [UInt8]) { image.withUnsafeBytes { lockstep_lua_restore(lua, lockstep_bytes($0)) } }
 
-    /// Makes a script the one that ``run(on:bytesMax:host:)`` runs.
+    /// Makes a script the one that ``run(on:bytesMax:instructionsMax:host:)`` runs.
     func load(_ source: @autoclosure () -> [UInt8], hash: ByteString) throws {
         if let image = images[hash] { return restore(image) }
         restore(emptyImage)
@@ -83,7 +85,7 @@ final class LuaSandbox {
         keepImage(as: hash)
     }
 
-    /// Makes a library of functions the one that ``run(on:bytesMax:host:)`` calls.
+    /// Makes a library of functions the one that ``run(on:bytesMax:instructionsMax:host:)`` calls.
     ///
     /// - Parameter register: Receives the name, the description and the flags of each function, unless the library is in the cache.
     func loadLibrary(
@@ -97,7 +99,8 @@ final class LuaSandbox {
             throw CommandError("Error compiling function: \(error.text.dropFirst(4))")
         }
         let nothing = Array(":0\r\n".utf8)
-        let problem = try run(on: nothing, bytesMax: Self.cacheBytesMax / 2) { request in
+        let problem = try run(on: nothing, bytesMax: Self.cacheBytesMax / 2, instructionsMax: Self.loadInstructionsMax)
+        { request in
             if case .command(let words, _) = request { try register(words) }
             return (nothing, Self.registrationCost)
         }
@@ -119,8 +122,11 @@ final class LuaSandbox {
     ///   - input: The value that the prelude passes to the script, in the Redis protocol.
     ///   - bytesMax: A lower limit to the memory than the usual one.
     /// - Throws: ``LimitExceeded``, or the error of `host`.
-    func run(on input: [UInt8], bytesMax: Int? = nil, host: Host) throws -> [UInt8] {
+    func run(on input: [UInt8], bytesMax: Int? = nil, instructionsMax: Int = instructionsMax, host: Host) throws
+        -> [UInt8]
+    {
         allowedBytes = min(bytesMax ?? .max, Self.bytesMax)
+        allowedInstructions = instructionsMax
         lockstep_lua_lower_limit(lua, UInt32(allowedBytes))
         defer { allowedBytes = Self.bytesMax }
         let callbacks = lockstep_lua_host(context: Unmanaged.passUnretained(self).toOpaque()) {
@@ -135,12 +141,12 @@ final class LuaSandbox {
             self.host = host
             defer {
                 self.host = nil
-                instructionsUsed = Self.instructionsMax - Int(lockstep_lua_instructions_left(lua))
+                instructionsUsed = instructionsMax - Int(lockstep_lua_instructions_left(lua))
                 // A script that has used much memory must not keep it from the keys.
                 if lockstep_lua_image(lua).count > Self.cacheBytesMax { restore(emptyImage) }
                 if lastReply.count > Self.usualReplyBytes { resizeReply(to: Self.usualReplyBytes) }
             }
-            return try call(with: input) { lockstep_lua_run(lua, $0, Int64(Self.instructionsMax), callbacks, &$1) }
+            return try call(with: input) { lockstep_lua_run(lua, $0, Int64(instructionsMax), callbacks, &$1) }
         }
     }
 
@@ -182,7 +188,7 @@ final class LuaSandbox {
                     String(decoding: UnsafeRawBufferPointer(output).prefix(Self.errorBytesMax), as: UTF8.self))
             case LOCKSTEP_LUA_OUT_OF_MEMORY:
                 throw LimitExceeded(limit: "\(allowedBytes >> 20) MiB of memory", isOfMemory: true)
-            default: throw hostError.take() ?? LimitExceeded(limit: "\(Self.instructionsMax) instructions")
+            default: throw hostError.take() ?? LimitExceeded(limit: "\(allowedInstructions) instructions")
             }
         }
     }
