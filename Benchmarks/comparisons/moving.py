@@ -26,13 +26,14 @@ STEADY = """GET k1; SET k1 1 EX 9999; INCR k2; STRLEN t; GETRANGE t 1 5; SETRANG
     MEMORY USAGE z; SWAPDB 0 1 + SWAPDB 0 1; SELECT 2 + SET a 1 + FLUSHDB + SELECT 0; LLEN l; LINDEX l -1; LRANGE l 0 5; LPUSH l a + LPOP l; RPUSH l a + RPOP l; LSET l 0 1; LPOS l 1; LPUSH l a + LREM l 1 a;
     LINSERT l BEFORE 1 a + LTRIM l 1 -1; LMOVE l l LEFT RIGHT; HGET h 1; HMGET h 1 2; HLEN h; HEXISTS h 1; HSTRLEN h 1; HSET h a 1 + HDEL h a; HINCRBY h 1 1;
     HRANDFIELD h 3; HSCAN h 0; HTTL h FIELDS 1 1; HEXPIRE h 9999 FIELDS 1 2; SCARD s; SISMEMBER s m1; SADD s a + SREM s a; SRANDMEMBER s 3; SSCAN s 0;
-    SMOVE s r m1 + SMOVE r s m1; SINTER s few; SDIFF few s; SINTERCARD 2 s s LIMIT 3; SINTERSTORE out few s; SPOP s; ZCARD z; ZSCORE z 1; ZRANK z 5; ZCOUNT z 0 +inf;
+    SMOVE s r m1 + SMOVE r s m1; SINTER s few; SDIFF few s; SINTERCARD 2 s s LIMIT 3; SINTERSTORE out few s; SADD s a + SPOP s; ZCARD z; ZSCORE z 1; ZRANK z 5; ZCOUNT z 0 +inf;
     ZINCRBY z 1 1; ZADD z 0 a + ZREM z a; ZADD z 0 a + ZPOPMIN z; ZADD z 0 a + ZREMRANGEBYSCORE z 0 0; ZRANGE z 0 5; ZREVRANGEBYSCORE z +inf 0 LIMIT 0 5;
     ZRANGEBYLEX lex [1 [9 LIMIT 0 5; ZLEXCOUNT lex [1 [9; ZRANDMEMBER z 3; ZSCAN z 0; ZRANGESTORE out z 0 5; ZINTER 2 z few; ZDIFF 2 few z; ZINTERCARD 2 z z LIMIT 3;
     GEOPOS g 1; GEODIST g 1 2; GEOSEARCH g FROMMEMBER 1 BYRADIUS 1 m; GEOSEARCH g FROMMEMBER 1 BYRADIUS 999 km COUNT 3 ANY; XLEN x; XRANGE x 2 999999 COUNT 5;
     XREVRANGE x 999999 0 COUNT 5; XREAD COUNT 5 STREAMS x 0; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g; XPENDING x g; XPENDING x g 0 999999 5 idle;
     XCLAIM x g c 0 5; XAUTOCLAIM x g c 0 0 COUNT 5; XREADGROUP GROUP g c COUNT 5 STREAMS x 0; XACK x g 1; XDEL x 1; XADD x MINID 0 * a b"""
-# The growth from 10 to 100,000 elements, as a multiple of Valkey's growth, from which a command is listed.
+SIZES = (10, 100_000)
+# The growth between these sizes, as a multiple of Valkey's growth, from which a command is listed.
 LISTED_GROWTH = 4
 
 
@@ -84,20 +85,17 @@ def measure_import_and_restart(report, count):
 
 def growth_of_commands(port):
     call = connect_when_serving(port)
-    times = {text.strip(): [] for text in STEADY.split(";")}
-    for size in [10, 100_000]:
+    times = {text.strip(): {size: [] for size in SIZES} for text in STEADY.split(";")}
+    for size in SIZES:
         call("FLUSHALL")
         send(call, (text.split() for n in range(1, size + 1) for text in FILL.replace("#", str(n)).split(";")))
         send(call, map(str.split, ["SADD few m1 1", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >"]))
-        for text in times:
-            commands = [part.split() for part in text.split(" + ")]
-            rounds = []
-            for _ in range(3):
-                start = time.monotonic()
-                send(call, commands * 30)
-                rounds.append(time.monotonic() - start)
-            times[text].append(min(rounds))
-    return {text: large / small for text, (small, large) in times.items()}
+        call("SAVE")
+        for text in [*times] * 5:
+            start = time.monotonic()
+            send(call, [part.split() for part in text.split(" + ")] * 30)
+            times[text][size].append(time.monotonic() - start)
+    return {text: min(rounds[SIZES[1]]) / min(rounds[SIZES[0]]) for text, rounds in times.items()}
 
 
 def main():

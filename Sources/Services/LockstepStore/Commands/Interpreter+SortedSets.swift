@@ -15,7 +15,7 @@ extension Command {
         Command("zcount", 4) { try $0.countRange(by: .score) },
         Command("zlexcount", 4) { try $0.countRange(by: .member) },
         Command("zrange", -4) { try $0.getRange(by: nil, isReversed: nil) },
-        Command("zrangestore", -5, [.grow, .linear], keys: .firstTwo) {
+        Command("zrangestore", -5, [.grow, .searches], keys: .firstTwo) {
             try $0.getRange(by: nil, isReversed: nil, stores: true)
         },
         Command("zrevrange", -4) { try $0.getRange(by: .rank, isReversed: true) },
@@ -266,6 +266,7 @@ extension Interpreter {
         let chosen =
             isReversed == true
             ? ranks.dropLast(skipped).suffix(limit).reversed() : Array(ranks.dropFirst(skipped).prefix(limit))
+        if stores, level >= 5 { keys.work += 16 * chosen.count }
         try finish(with: chosen.lazy.map { set[rank: $0] }, into: destination, withScores: withScores)
     }
 
