@@ -72,8 +72,7 @@ distributed actor Broadcasts: ViewAware {
     distributed func relay(_ delivery: Publisher.Delivery) {
         var counts: [Topic: Int] = [:]
         listener(.posts(delivery.messages.map(Post.notice)))
-        // No client waits for keyspace notifications.
-        guard delivery.ticket != 0 else { return }
+        guard delivery.ticket != Publisher.noTicket else { return }
         for case .message(_, let channel, let isSharded) in delivery.messages {
             let topic = Topic(channel: channel, isSharded: isSharded)
             counts[topic] = receiverCount(of: topic)

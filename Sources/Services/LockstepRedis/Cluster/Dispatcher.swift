@@ -51,7 +51,7 @@ final class Dispatcher {
     var isMakingRoom: () -> Bool = { false }
 
     init(_ namespace: Namespace, on node: Node) throws {
-        reader = try LocalReader(for: namespace)
+        reader = try LocalReader(statistics: namespace.statistics)
         runner = CommandRunner(namespace)
         self.node = node
     }

@@ -98,7 +98,7 @@ final class Evictor {
             let step = limit / 500
             var pause = Self.period
             // After a failure to evict, the next period tries again.
-            if node.freeContainerBytes.map({ $0 <= limit / 4 + limit / 20 }) == true {
+            if isAtLimit(limit) {
                 // Scattered victims free few pages, and writers wait. So the step doubles each second.
                 try? await evict(bytes: step << min(Int((start - lastRoom) / .seconds(1)), 5))
             } else {
@@ -111,6 +111,12 @@ final class Evictor {
             }
             try await Task.sleep(for: min(pause, .seconds(1)))
         }
+    }
+
+    /// Returns true if the node may be refusing writes, which it does until a twentieth of its limit is free again.
+    private func isAtLimit(_ limit: Int) -> Bool {
+        let reserve = limit / 4
+        return node.freeContainerBytes.map { $0 - reserve <= limit / 20 } == true
     }
 
     private func evict(bytes: Int) async throws {

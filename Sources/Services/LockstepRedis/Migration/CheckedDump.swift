@@ -47,13 +47,18 @@ struct CheckedDump {
             settings.libraries = []
             for dump in dumps { try dump.libraries.apply(to: &settings.libraries) }
         }
+        var count = 0
         for dump in dumps {
+            count += dump.keyCount
             try await dump.loadKeys(with: target, progress)
             try await dump.forEachBatchOfCommands {
-                try await target.apply($0, in: $1.database, from: target.position(), to: $2.text)
+                commands, start, end in
+                try await target.apply(commands, in: start.database, from: target.position(), to: end.text)
+                // An export has one such command for each stream that is not in its dump.
+                count += commands.count { $0[0] == "XSETID" }
             }
         }
-        progress.say("Imported \(dumps.reduce(0) { $0 + $1.keyCount }) keys.")
+        progress.say("Imported \(count) keys.")
     }
 
     private func loadKeys(with target: Import, _ progress: Progress) async throws {

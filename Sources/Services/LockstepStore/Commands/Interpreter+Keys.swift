@@ -256,7 +256,8 @@ extension Interpreter {
     fileprivate func swapDatabases() throws {
         guard arguments.all[1].integer != nil else { throw CommandError("invalid first DB index") }
         guard arguments.all[2].integer != nil else { throw CommandError("invalid second DB index") }
-        let (one, other) = try (arguments.database(), arguments.database())
+        let one = try arguments.database()
+        let other = try arguments.database()
         // The order of the agenda is a setting, and only shard 0 changes those.
         guard local.containsAll, local.shardIndex == 0 else {
             throw CommandError.limit("SWAPDB needs a store with one shard. Use MOVE.")

@@ -18,8 +18,8 @@ package final class LocalReader {
     /// The shard of each slot; empty if shard 0 has all slots.
     @exclusivity(unchecked) package var owners: [Int16] = []
 
-    package init(for namespace: Namespace) throws {
-        interpreter = try Interpreter(statistics: namespace.statistics)
+    package init(statistics: ReplicaStatistics = ReplicaStatistics()) throws {
+        interpreter = try Interpreter(statistics: statistics)
         interpreter.level = StoreShard.schema.level
         interpreter.keys.isQuery = true
         interpreter.keys.fetched = FetchedEntries()

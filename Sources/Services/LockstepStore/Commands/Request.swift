@@ -89,6 +89,9 @@ package struct Publisher: Codable, Sendable {
         package let messages: [Notice]
     }
 
+    /// The ticket of keyspace notifications, for which no client waits.
+    package static let noTicket: UInt64 = 0
+
     let receiver: Callback<Delivery>
     /// The number by which the client's node recognizes the delivery.
     package let ticket: UInt64

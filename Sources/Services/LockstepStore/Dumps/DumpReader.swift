@@ -34,7 +34,8 @@ package struct DumpReader {
             case .selectDB: database = try input.count()
             case .function2: libraries.append(try input.string())
             case .aux:
-                let (name, value) = try (input.string(), input.string())
+                let name = try input.string()
+                let value = try input.string()
                 if name == "repl-stream-db" { streamDatabase = value.integer ?? 0 }
             case .freq: _ = try input.byte()
             case .idle: _ = try input.number()

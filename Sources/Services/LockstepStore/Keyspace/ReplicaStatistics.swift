@@ -13,6 +13,8 @@ package final class ReplicaStatistics: Sendable {
     /// For each shard, the time that a restart would spend on laborious commands, and the number of keys.
     let replayCosts = Mutex<[Int: (nanoseconds: Int, keyCount: Int)]>([:])
 
+    package init() {}
+
     private static func hash(of words: [ByteString]) -> Int { words.prefix(3).hashValue &+ words.count }
 
     func noteSlow(_ words: [ByteString], nanoseconds: Int) {

@@ -336,7 +336,7 @@ distributed actor StoreShard: ResultAware {
         }
         // Writers wait long before the outbox is full, unless the servers' group is out of service. It then has no subscribers either.
         _ = try? checkingLimits {
-            call(receiver, with: Publisher.Delivery(ticket: 0, messages: consequences.notifications))
+            call(receiver, with: Publisher.Delivery(ticket: Publisher.noTicket, messages: consequences.notifications))
         }
     }
 

@@ -63,8 +63,10 @@ package struct KeyRecord: Codable, Sendable {
             var some = stream
             some.entries = StreamEntries(entries)
             // The first part has brought the groups and the producers.
-            if start > 0 { some.groups.removeAll() }
-            if start > 0 { some.receipts.removeAll() }
+            if start > 0 {
+                some.groups.removeAll()
+                some.receipts.removeAll()
+            }
             part.value = some.value
         }
         part.offset = start > 0 ? start : nil

@@ -48,7 +48,8 @@ extension Namespace {
                 }
             }
             next = page.next
-            let unfinished = (next?.offset).map { $0 > 0 } == true ? [records.removeLast()] : []
+            let endsInsideValue = next != nil && next?.offset != 0
+            let unfinished = endsInsideValue ? [records.removeLast()] : []
             try await body(exchange(&records, with: unfinished))
         }
     }
