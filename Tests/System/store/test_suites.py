@@ -49,7 +49,7 @@ def test_the_suite_of_valkey_fails_only_where_the_document_says(suites):
         passed += count
         unexplained += [failure[:600] for failure in failures if not any(name in failure.partition("\n")[0] for name in explained)]
     assert not unexplained, f"{DOCUMENT} does not explain these failures:\n" + "\n".join(unexplained)
-    assert passed >= 1250
+    assert passed >= 1650
 
 
 def test_most_tests_of_commands_of_redis_py_pass(suites):

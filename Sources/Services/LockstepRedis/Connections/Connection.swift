@@ -60,7 +60,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     /// Commands that were parsed, and have not run.
     @exclusivity(unchecked) private var parsed: Deque<[ByteString]> = []
     @exclusivity(unchecked) private var protocolError: CommandError?
-    @exclusivity(unchecked) private var isClosed = false
+    @exclusivity(unchecked) private(set) var isClosed = false
     /// True while the session waits for input, so that the connection reads even beyond ``inputBytesMax``.
     @exclusivity(unchecked) private var needsInput = true
     @exclusivity(unchecked) private(set) var lastInput = NIODeadline.now()

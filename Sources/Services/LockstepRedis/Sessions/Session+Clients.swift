@@ -96,7 +96,7 @@ extension Session {
 
     /// Returns the sessions that pass the filters of `CLIENT LIST` or `CLIENT KILL`, by their numbers.
     private func sessions(matching arguments: inout Arguments, skippingSelf: Bool) throws -> [Session] {
-        var chosen = server.sessions.values.sorted { $0.id < $1.id }
+        var chosen = server.sessions.values.filter { !$0.connection.isClosed }.sorted { $0.id < $1.id }
         var skipsSelf = skippingSelf
         while let filter = arguments.option() {
             let value = try arguments.next()
