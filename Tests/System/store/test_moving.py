@@ -299,3 +299,41 @@ def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, sta
 
         command(store, "export", tmp_path / "dump.rdb")
         assert contents(start_peer()) == contents(store.connect(0))
+
+
+def test_an_export_of_several_shards_is_refused_if_a_client_writes_but_not_if_keys_expire(tmp_path):
+    file = tmp_path / "dump.rdb"
+    with Store("--shards=4") as store:
+        call = store.connect(0)
+        with repeating(lambda: call("INCR", "count"), pause=0):
+            assert "--allow-writers" in refusal(store, "export", file)
+            assert not file.exists()
+            command(store, "export", "--allow-writers", file)
+        call("EVAL", "for n = 1, 20000 do redis.call('SET', KEYS[1] .. n, 1, 'PX', n) end", 1, "{a}")
+        command(store, "export", file)
+
+
+def test_a_key_of_two_dumps_is_refused_and_half_an_import_is_not_read(valkey, tmp_path):
+    valkey("SET", "twice", 1)
+    valkey("SAVE")
+    file = Path(valkey("CONFIG", "GET", "dir")[1].decode()) / "dump.rdb"
+    with Store() as store:
+        call = store.connect(0)
+        assert "more than one dump" in refusal(store, "import", file, file)
+        for words in [("GET", "twice"), ("GET", "absent"), ("DBSIZE",)]:
+            assert str(call(*words)).startswith("LOADING")
+        command(store, "import", file)
+        assert call("GET", "twice") == b"1"
+
+
+def test_a_transaction_of_the_primary_arrives_whole_in_several_shards(valkey, processes):
+    def write():
+        for words in ["MULTI", "INCR a", "MSET x 1 y 1", "INCR b", "EXEC"]:
+            valkey(*words.split())
+
+    with Store("--shards=4") as store:
+        follow(store, valkey, processes)
+        call = store.connect(0)
+        with repeating(write, pause=0.005):
+            while int((values := call("MGET", "a", "b"))[0] or 0) < 100:
+                assert values[0] == values[1]

@@ -9,10 +9,15 @@ struct StoreExportCommand: AsyncParsableCommand {
     @Argument(help: "The file, such as dump.rdb. If fields of hashes expire, its name must end in .aof.")
     var file: String
 
+    @Flag(help: "Export several shards while clients write. The file may then have a part of a transaction.")
+    var allowWriters = false
+
     @Option(help: .cluster)
     var cluster: String?
 
     func run() async throws {
-        try await StoreCommand.withStore(of: cluster, as: "export") { try await Exporter($0).write(to: file, $1) }
+        try await StoreCommand.withStore(of: cluster, as: "export") {
+            try await Exporter($0, allowingWriters: allowWriters).write(to: file, $1)
+        }
     }
 }

@@ -42,6 +42,7 @@ struct CheckedDump {
     /// Replaces the keys and the functions of a store by those of some dumps.
     static func load(_ dumps: [CheckedDump], with target: Import, _ progress: Progress) async throws {
         try await target.forgetPosition()
+        try await target.change { $0.isLoading = true }
         try await target.runOnAllKeys(["flushall"])
         try await target.change { settings in
             settings.libraries = []
@@ -58,6 +59,11 @@ struct CheckedDump {
                 count += commands.count { $0[0] == "XSETID" }
             }
         }
+        if dumps.count > 1, case let repeated = try await count - target.keyCount(), repeated > 0 {
+            throw MigrationError(
+                "\(repeated) keys are in more than one dump. Name one dump of each primary, taken while no slot moves.")
+        }
+        try await target.change { $0.isLoading = nil }
         progress.say("Imported \(count) keys.")
     }
 

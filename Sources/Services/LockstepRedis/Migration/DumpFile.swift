@@ -68,6 +68,9 @@ final class DumpFile: Sendable {
     /// Makes the file durable, and gives it its final name.
     func publish(as name: String) throws {
         guard fsync(descriptor) == 0, rename(path, name) == 0 else { throw Self.failure(at: name) }
+        let folder = open(URL(filePath: name).deletingLastPathComponent().path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        defer { close(folder) }
+        guard fsync(folder) == 0 else { throw Self.failure(at: name) }
     }
 
     func makeReader() throws -> DumpReader {

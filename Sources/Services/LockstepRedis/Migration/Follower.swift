@@ -38,7 +38,7 @@ final class Follower {
         while stream.receivedOffset < end {
             var steps = try await stream.read(link.input.read(atMost: end - stream.receivedOffset))[...]
             while !steps.isEmpty {
-                let count = max(1, steps.prefix(while: joinsOthers).count)
+                let count = countOfNextTransaction(in: steps)
                 try await apply(steps.prefix(count))
                 steps.removeFirst(count)
             }
@@ -47,11 +47,20 @@ final class Follower {
         }
     }
 
-    /// Returns false for a command that no transaction can have, or that would make its transaction copy values between shards.
-    private func joinsOthers(_ step: Step) -> Bool {
-        guard let command = step.command, command.name != "function", !command.flags.contains(.allKeys) else {
-            return false
+    /// Returns the number of the next steps that run together. A transaction of the primary stays whole if the store can run it whole.
+    private func countOfNextTransaction(in steps: ArraySlice<Step>) -> Int {
+        let possible = steps.prefix { step in
+            step.command.map { $0.name != "function" && !$0.flags.contains(.allKeys) } == true
         }
+        let last =
+            possible.prefix(while: joinsOthers).lastIndex { !$0.position.isInTransaction }
+            ?? possible.firstIndex { !$0.position.isInTransaction }
+        return last.map { steps[...$0].count } ?? max(1, possible.count)
+    }
+
+    /// Returns false for a command that would make its transaction copy values between shards.
+    private func joinsOthers(_ step: Step) -> Bool {
+        guard let command = step.command else { return false }
         return step.isIgnored || !hasSeveralShards
             || command.usesOnlyItsEntries && Set(command.positions(in: step.words).map(\.slot)).count <= 1
     }

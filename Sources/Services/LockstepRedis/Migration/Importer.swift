@@ -52,11 +52,15 @@ package final class Importer {
     /// Ends an unfinished import, and keeps the keys that it has brought.
     package func stop() async throws {
         guard try await isUnfinished() else { return progress.say("No import is running.") }
-        let isWhole = try await hasCopyOfPrimary()
+        let position = try await ReplicationStream.Position(text: begin().position())
         try await begin().finish()
-        progress.say(
-            "The store takes writes. "
-                + (isWhole ? "It may lack the primary's last writes." : "It may have only a part of the dump."))
+        let loss =
+            switch position?.isInTransaction {
+            case nil: "It may have only a part of the dump."
+            case true?: "It has only a part of the primary's last transaction."
+            case false?: "It may lack the primary's last writes."
+            }
+        progress.say("The store takes writes. \(loss)")
     }
 
     /// Follows a primary until another import takes over.

@@ -9,8 +9,10 @@ struct ReplicationStream {
         var id: String
         var offset: Int
         var database: Int
+        /// True between `MULTI` and `EXEC`.
+        var isInTransaction = false
 
-        var text: ByteString { ByteString("\(id) \(offset) \(database)") }
+        var text: ByteString { ByteString("\(id) \(offset) \(database)" + (isInTransaction ? " multi" : "")) }
     }
 
     struct Step {
@@ -50,8 +52,11 @@ struct ReplicationStream {
             let command = try? table.command(of: words)
             position.offset = receivedOffset - input.readableBytes
             position.database = command?.selectedDatabase(in: words) ?? position.database
+            if command?.name == "multi" || command?.name == "exec" {
+                position.isInTransaction = command?.name == "multi"
+            }
             held.append(Step(words: words, command: command, position: position))
-            if held[0].command?.name != "multi" || command?.name == "exec" { steps += exchange(&held, with: []) }
+            if !position.isInTransaction { steps += exchange(&held, with: []) }
         }
         return steps
     }
@@ -60,7 +65,7 @@ struct ReplicationStream {
 extension ReplicationStream.Position {
     init?(text: ByteString) {
         let words = [String](words: text.description)
-        guard words.count == 3, let offset = Int(words[1]), let database = Int(words[2]) else { return nil }
-        self.init(id: words[0], offset: offset, database: database)
+        guard words.count >= 3, let offset = Int(words[1]), let database = Int(words[2]) else { return nil }
+        self.init(id: words[0], offset: offset, database: database, isInTransaction: words.count > 3)
     }
 }

@@ -27,7 +27,7 @@ extension Command {
             [.write]: """
             append del expire expireat geoadd hdel hexpire hexpireat hmset hpersist hpexpire hpexpireat hset hsetex hsetnx linsert
             lpush lpushx lrem lset ltrim mset msetex msetnx persist pexpire pexpireat pfadd psetex restore rpush rpushx sadd setex
-            setnx setrange srem unlink xack xadd xdel xgroup xsetid xtrim zadd zrem zremrangebylex zremrangebyrank zremrangebyscore
+            restore-asking setnx setrange srem unlink xack xadd xdel xgroup xsetid xtrim zadd zrem zremrangebylex zremrangebyrank zremrangebyscore
             """,
             [.write, .read]:
                 "bitop geosearchstore sdiffstore sinterstore sunionstore zdiffstore zinterstore zrangestore zunionstore",

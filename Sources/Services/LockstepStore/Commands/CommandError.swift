@@ -36,9 +36,9 @@ package struct CommandError: Error, Equatable, CustomStringConvertible {
 
     static let diskNearlyFull = limit(
         code: "OOM", "command not allowed while a disk is nearly full. Delete data, or make room.")
-    package static let importRunning = limit(
-        code: "READONLY",
-        "An import is filling the store. Finish it with `lockstep store import`, and --cutover or --stop.")
+    package static let importRunning = limit(code: "READONLY", StoreError.importRunning.description)
+    static let loading = limit(
+        code: "LOADING", "An import has loaded only a part of its dump. Wait for the import, or run it again.")
     static let outOfMemory = limit(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
     static let stringTooLong = limit("string exceeds maximum allowed size (proto-max-bulk-len)")
     static let replyTooLong = limit(

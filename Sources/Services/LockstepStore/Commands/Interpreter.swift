@@ -243,6 +243,11 @@ final class Interpreter {
             {
                 throw CommandError.importRunning
             }
+            if keys.isLoading, keys.importer != request.importer, !isCommitting,
+                command.flags.contains(.allKeys) || !command.keys(in: words).isEmpty
+            {
+                throw CommandError.loading
+            }
             if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw request.growthError }
             let work = try keys.work + expectedWork(of: command, words)
             guard work < Self.workMax else { throw CommandError.tooMuchWork }

@@ -8,7 +8,7 @@ package struct Reply: Sendable {
     /// The size at which the reply of the running command is cut off.
     var limit = Reply.bytesMax
     /// True if strings were left out at ``limit``.
-    private(set) var isTruncated = false
+    package private(set) var isTruncated = false
 
     package init(usesRESP3: Bool = false) { self.usesRESP3 = usesRESP3 }
 

@@ -57,6 +57,8 @@ final class Keyspace {
     /// The time of the call, which stands still while the call runs.
     @exclusivity(unchecked) var time = Timestamp(nanoseconds: 0)
     @exclusivity(unchecked) var isQuery = false
+    /// The version of the last change other than an expiry. It is not replicated, and may be too high.
+    @exclusivity(unchecked) var lastWrite: Int64?
     /// The work of the call so far, in instructions of a script, which take about 10 ns each. Only work that can be much larger than
     /// the arguments of a command is counted. The count is the same on every replica.
     @exclusivity(unchecked) var work = 0
@@ -74,6 +76,7 @@ final class Keyspace {
     var entries: KeyedMap<ByteString, Entry> { _read { yield state.databases[database] } }
 
     var isImporting: Bool { importer != nil }
+    var isLoading: Bool { isImporting && settings.server?.isLoading == true }
     var keyCount: Int { state.databases.reduce(0) { $0 + $1.count } }
 
     /// Returns whether a deadline has passed. Nothing expires during an import, because the primary may still renew it.
@@ -245,6 +248,7 @@ final class Keyspace {
         as removal: KeyChange.Kind = .removed
     ) {
         let key = Key(name, in: database)
+        if removal != .expired { lastWrite = version }
         if !state.marks.isEmpty { changeMark(of: key, to: version) }
         if isNotifying {
             consequences.unnamed.append(.init(key: key, former: former?.kind, present: entries[name]?.value.kind))

@@ -69,7 +69,7 @@ package struct Notifications: Codable, Sendable {
             ]
         case "rename", "renamenx", "move", "copy":
             return [("\(name == "renamenx" ? "rename" : name)_\(isRemoved ? "from" : "to")", "g")]
-        case "restore": return isRemoved ? deletion : [Event(name, "g")]
+        case "restore", "restore-asking": return isRemoved ? deletion : [Event("restore", "g")]
         case "set" where expires(words.dropFirst(3)), "msetex" where expires(words.suffix(3)), "setex", "psetex":
             return isRemoved ? [("expired", "x")] : [("set", "$"), ("expire", "g")]
         case "lmove", "blmove":

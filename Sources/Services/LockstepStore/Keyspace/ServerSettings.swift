@@ -3,6 +3,9 @@ import LockstepShards
 /// The settings that Redis clients change for the whole store. A node works out each change, and shard 0 only compares and swaps.
 @Wire
 package struct ServerSettings: Codable, Sendable {
+    /// The number of other changes after which a change gives up.
+    fileprivate static let conflictsMax = 1000
+
     /// The number of changes.
     package fileprivate(set) var revision = 0
     package var users: [User] = []
@@ -13,6 +16,8 @@ package struct ServerSettings: Codable, Sendable {
     package var notifications: Notifications?
     /// The token of the ``Import`` that alone may write; nil if clients may write.
     package var importer: UInt64?
+    /// True while that import has loaded only a part of its dump, so that a read would miss keys.
+    package var isLoading: Bool?
 
     package init() {}
 }
@@ -32,7 +37,7 @@ extension Namespace {
     package nonisolated(nonsending) func changeServerSettings(_ body: (inout ServerSettings) throws -> Void)
         async throws -> ServerSettings
     {
-        while true {
+        for _ in 0..<ServerSettings.conflictsMax {
             var settings = try await serverSettings()
             try body(&settings)
             settings.revision += 1
@@ -46,5 +51,6 @@ extension Namespace {
             }
             return settings
         }
+        throw LockstepError(.notExecuted, "Other clients keep changing the settings of the store. Try again.")
     }
 }

@@ -142,6 +142,7 @@ distributed actor StoreShard: ResultAware {
 
     private func item(_ key: Key, asOf version: Version?, _ reading: Reading?) throws -> Item? {
         try withKeyspace(reading, in: key.database) { keys, _ in
+            guard !keys.isLoading else { throw StoreError.importRunning }
             guard let revision = try keys.revision(of: key.name, asOf: version, lastUpdate: context.now) else {
                 return nil
             }
@@ -156,6 +157,7 @@ distributed actor StoreShard: ResultAware {
     distributed func list(_ prefix: Key, from cursor: KeyPosition, withValues: Bool, _ reading: Reading) throws -> Page
     {
         try withKeyspace(reading, in: prefix.database) { keys, local in
+            guard !keys.isLoading else { throw StoreError.importRunning }
             var page = Page()
             var bytes = 0
             func hasRoom(afterVisiting count: Int) -> Bool { count < Page.visitedKeysMax && bytes < Page.bytesMax }
@@ -212,6 +214,10 @@ distributed actor StoreShard: ResultAware {
                 } else if var value = try keys.entry(part.name)?.value, value.count == part.offset {
                     value.append(part.value)
                     try keys.update(part.name, to: value)
+                } else if let offset = part.offset, case let count = try keys.entry(part.name)?.value.count ?? 0,
+                    count < offset
+                {
+                    throw LockstepError(.notExecuted, "\(part.key.title) lacks a part of its value. Import again.")
                 }
                 return false
             }
@@ -231,6 +237,8 @@ distributed actor StoreShard: ResultAware {
     @Query distributed func frozenPage(of export: UInt64, at cursor: FrozenKeys.Cursor) throws -> FrozenKeys.Page? {
         try withLocalKeys { _ in interpreter.frozenKeys.page(of: export, at: cursor) }
     }
+
+    @Query distributed func lastWrite() -> Int64 { interpreter.keys.lastWrite ?? lastVersion }
 
     distributed func thaw(_ export: UInt64) { interpreter.frozenKeys.thaw(export) }
 
@@ -299,6 +307,7 @@ distributed actor StoreShard: ResultAware {
         keys.database = database
         keys.state.order = AgendaOrder(numbers: settings.agendaNumbers)
         keys.isQuery = reading != nil
+        if keys.lastWrite == nil { keys.lastWrite = lastVersion }
         return try withLocalKeys { local in
             let lastUpdate = local.timeOfPassedUpdates ?? context.now
             keys.time = max(lastUpdate, reading?.time ?? lastUpdate)
@@ -368,7 +377,8 @@ distributed actor StoreShard: ResultAware {
 
     /// Returns the entry of a key for a ``LocalReader``; nil if that would need the disk.
     static func entry(of key: Key, in shard: isolated StoreShard) -> Entry?? {
-        switch key.database {
+        guard shard.settings?.server?.isLoading != true else { return nil }
+        return switch key.database {
         case 0: shard.database0.cachedValue(for: key.name)
         case 1: shard.database1.cachedValue(for: key.name)
         case 2: shard.database2.cachedValue(for: key.name)

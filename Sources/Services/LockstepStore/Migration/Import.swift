@@ -40,7 +40,11 @@ package struct Import: Sendable {
     package func finish() async throws {
         try await forgetPosition()
         try await outlastingOutages {
-            _ = try await namespace.changeServerSettings { if $0.importer == token { $0.importer = nil } }
+            _ = try await namespace.changeServerSettings { settings in
+                guard settings.importer == token else { return }
+                settings.importer = nil
+                settings.isLoading = nil
+            }
         }
     }
 
@@ -153,8 +157,14 @@ package struct Import: Sendable {
         return sum
     }
 
+    package func keyCount() async throws -> Int {
+        var count = 0
+        for database in 0..<Key.databaseCount { count += try await runOnAllKeys(["dbsize"], in: database) }
+        return count
+    }
+
     private func hasData() async throws -> Bool {
-        for database in 0..<Key.databaseCount where try await runOnAllKeys(["dbsize"], in: database) > 0 { return true }
+        if try await keyCount() > 0 { return true }
         return try await !namespace.serverSettings().libraries.isEmpty
     }
 

@@ -1,6 +1,15 @@
 import LockstepShards
 
 extension Namespace {
+    /// Returns a version for each shard, which changes with each write.
+    package func lastWrites() async throws -> [Int64] {
+        var versions: [Int64] = []
+        for index in try await 0..<shards.shards.groupCount {
+            versions.append(try await shards.shards.shard(index).lastWrite())
+        }
+        return versions
+    }
+
     /// Passes all keys to `body`, a few at a time, while other clients go on. The keys of a range of slots in one shard are those of one moment.
     package nonisolated(nonsending) func export(to body: nonisolated(nonsending) ([KeyRecord]) async throws -> Void)
         async throws
@@ -17,6 +26,9 @@ extension Namespace {
             // A copy that is not read ends by itself.
             try? await shard.thaw(export)
             if let failure { throw failure }
+            guard !extent.slots.isEmpty else {
+                throw DumpError("Slot \(slot) is moving. Export again after the resize.")
+            }
             slot = extent.slots.upperBound
         }
     }
