@@ -256,11 +256,18 @@ let package = Package(
             "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
             libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
         .systemLibrary(name: "CLZF", path: "Sources/Services/CLZF", providers: [.apt(["liblzf-dev"])]),
+        .systemLibrary(
+            name: "CCodecs", path: "Sources/Services/CCodecs",
+            providers: [.apt(["liblz4-dev", "libsnappy-dev", "libzstd-dev", "zlib1g-dev"])]),
         .swift(
             "Services/LockstepStore", ["CLockstepLua", "CLZF", "LockstepShards", .crypto],
             resources: ["prelude", "script", "library"].map { .embedInCode("Scripts/\($0).lua") }),
         .swift(
-            "Services/LockstepStreams", ["CLockstep", "Lockstep", "LockstepCollections", "LockstepStorage", .deque]),
+            "Services/LockstepStreams",
+            [
+                "CCodecs", "CLockstep", "Lockstep", "LockstepCollections", "LockstepShards", .logging,
+                "LockstepStorage", .deque,
+            ]),
         .swift("Services/LockstepPipelines", ["CLockstep", "Lockstep", .deque, .logging]),
         .swift("Services/LockstepFiles", ["Lockstep", "LockstepCollections", "LockstepStorage"]),
         .c("Services/CLockstepFuse"),
@@ -412,7 +419,8 @@ let package = Package(
         .tests(
             "Services/LockstepStreamsTests",
             [
-                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepStorage",
+                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepShards",
+                "LockstepStorage",
                 "LockstepStreams",
                 "LockstepTesting",
             ]),

@@ -1,11 +1,14 @@
 // Measures RocksDB by itself, with the options of stored maps that matter here: the processor time for a small write, and for reading a
 // megabyte of large values from the kernel's cache. Its argument is a new folder.
+// With the descriptor of a socket as a further argument, it then answers each byte from that socket with the next four large values.
 #include <malloc.h>
 #include <rocksdb/c.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 enum { KEYS = 50000, BATCHES = 1000, BATCH_KEYS = 500, SMALL_BYTES = 130, LARGE_VALUES = 300, LARGE_BYTES = 1000000 };
 
@@ -34,7 +37,7 @@ __attribute__((target("sse4.2"))) uint32_t _ZN7rocksdb6crc32c6ExtendEjPKcm(uint3
 static double nanoseconds(void) { return 1e9 * clock() / CLOCKS_PER_SEC; }
 
 int main(int count, char **arguments) {
-    if (count != 2) return 2;
+    if (count < 2) return 2;
     // Otherwise most of a read goes to page faults, because each large buffer returns to the kernel.
     mallopt(M_MMAP_THRESHOLD, 32 << 20);
     mallopt(M_TRIM_THRESHOLD, 64 << 20);
@@ -73,5 +76,12 @@ int main(int count, char **arguments) {
     }
     check();
     printf("{\"write\": %.0f, \"read\": %.0f}\n", write, (nanoseconds() - start) / LARGE_VALUES);
+    for (int index = 0; count == 3 && (index % 4 > 0 || read(atoi(arguments[2]), key, 1) == 1); index++) {
+        rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(database, reading, key, sprintf(key, "large %04d", index % LARGE_VALUES), &error);
+        size_t size;
+        const char *bytes = rocksdb_pinnableslice_value(slice, &size);
+        if (send(atoi(arguments[2]), bytes, size, 0) < 0) return 1;
+        rocksdb_pinnableslice_destroy(slice);
+    }
     rocksdb_close(database);
 }

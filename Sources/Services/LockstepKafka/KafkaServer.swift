@@ -20,7 +20,7 @@ public final class KafkaServer: Sendable {
     public let address: NodeAddress
     private let port: ClientPort
     private let broker: Broker
-    private let tasks: [Task<Void, Never>]
+    private let announcing: Task<Void, Never>
 
     /// Starts a server, which serves until ``close()``. The port opens when the node has loaded its replica, and has a quorum.
     ///
@@ -29,12 +29,19 @@ public final class KafkaServer: Sendable {
     ///   - node: The node.
     ///   - configuration: The address, the password and the limits.
     ///   - partitions: The number of partitions of a topic that a client creates by using it.
+    ///   - createsTopics: False if a client has to create a topic before it uses that topic.
+    ///   - authorizer: The users and their rights. Without it, the only user is `default`, with the configuration's password and all rights.
     /// - Throws: `invalidConfiguration` if the settings are wrong or the port is taken; otherwise the errors of hosting a group.
-    public init(serving streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int = 1)
+    public init(
+        serving streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int = 1,
+        createsTopics: Bool = true, authorizer: (any KafkaAuthorizer)? = nil
+    )
         async throws
     {
         try configuration.check()
-        let broker = try await Broker(streams, on: node, configuration, partitions: partitions)
+        let broker = try await Broker(
+            streams, on: node, configuration, partitions: partitions, createsTopics: createsTopics,
+            authorizer: authorizer ?? DefaultUser(configuration: configuration))
         try await broker.waitUntilServing()
         port = try await ClientPort(configuration, of: node, on: Broker.loop.eventLoop) { channel in
             try broker.accept(channel)
@@ -44,10 +51,7 @@ public final class KafkaServer: Sendable {
         address = port.address
         let announced = configuration.announced(address, of: node)
         self.broker = broker
-        tasks = [
-            Task(executorPreference: Broker.loop) { await broker.arrivals.follow(streams.log) },
-            Task { await broker.keepAnnouncing(announced) },
-        ]
+        announcing = Task { await broker.keepAnnouncing(announced) }
         node.beforeLeaving(waitFor: self)
     }
 
@@ -56,7 +60,7 @@ public final class KafkaServer: Sendable {
     /// The writes have a fifth of the node's `leaveTimeout`. A node that leaves its cluster first lets its server answer them.
     public func close() async {
         await prepareToLeave()
-        for task in tasks { task.cancel() }
+        announcing.cancel()
         broker.connections.closeAll()
     }
 }

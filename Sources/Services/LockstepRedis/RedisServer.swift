@@ -43,6 +43,8 @@ public final class RedisServer: Sendable {
         node.beforeLeaving(waitFor: self)
     }
 
+    package func publishUsers(in directory: UserDirectory) async { await server.publishUsers(in: directory) }
+
     /// Closes the port, answers the commands that have begun, and closes all connections.
     ///
     /// The commands have a fifth of the node's `leaveTimeout`. A node that leaves its cluster first lets its server answer them.

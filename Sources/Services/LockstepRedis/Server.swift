@@ -25,7 +25,8 @@ final class Server {
     private(set) var connectionCount = 0
     let settings: SharedSettings
     /// The users by their names; none until the settings are known.
-    private(set) var users: [ByteString: User] = [:]
+    private(set) var users: [ByteString: User] = [:] { didSet { directory?.replace(by: users) } }
+    private var directory: UserDirectory?
     var accessLog = AccessLog()
     @exclusivity(unchecked) var statistics = Statistics()
     let slowLog = SlowLog()
@@ -66,6 +67,12 @@ final class Server {
     var isCluster: Bool { dispatcher.hasSeveralShards || settings[.clusterEnabled] == "yes" }
 
     var passwordHash: ByteString? { configuration.password.map { ByteString($0).sha256 } }
+
+    /// Keeps a directory up to date from now on.
+    func publishUsers(in directory: UserDirectory) {
+        self.directory = directory
+        directory.replace(by: users)
+    }
 
     /// Returns the users of some settings. The user `default` always exists, and has this node's password.
     func users(in settings: ServerSettings) -> [ByteString: User] {

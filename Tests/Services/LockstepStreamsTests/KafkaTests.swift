@@ -161,12 +161,12 @@ struct KafkaTests {
         }
     }
 
-    @Test("A damaged, oversized or transactional batch gets Kafka's error, and stores nothing")
+    @Test("A damaged or oversized batch, or a marker, gets Kafka's error, and stores nothing")
     func badBatches() async throws {
         try await withServers { servers, stream throws in
             let client = KafkaClient(servers[0])
             let damaged = [
-                batch().dropLast() + [9], batch((23..<27, 2), (57..<61, 3)), batch((23..<27, 5)), batch((16..<17, 1)),
+                batch().dropLast() + [9], batch((16..<17, 1)),
                 batch() + batch(), [],
             ]
             for bytes in damaged { #expect(try await client.produce(bytes) == "corruptMessage") }
@@ -174,17 +174,18 @@ struct KafkaTests {
                 try await client.produce(RecordBatch.bytes(ofValue: Array(repeating: 0, count: 16 << 20)))
                     == "messageTooLarge")
             #expect(try await client.produce(batch(), partition: 1) == "unknownTopicOrPartition")
-            #expect(try await client.produce(batch(), transaction: "t") == "transactionalIDAuthorizationFailed")
-            #expect(
-                try await client.code(.initProducerID, 0, [.string("t"), .int32(0)], skipping: 4)
-                    == .transactionalIDAuthorizationFailed)
+            let invalid =
+                [batch((23..<27, 2), (57..<61, 3)), batch((23..<27, 5))]
+                + [1, 2, 3, 4, 5, 8, 16, 32].map { batch((21..<23, $0)) }
+            for bytes in invalid { #expect(try await client.produce(bytes) == "invalidRecord") }
+            #expect(try await client.produce(batch(), transaction: "t") == "invalidRecord")
             #expect(try await stream.offsets() == [0..<0])
         }
     }
 
     @Test(
         "An unknown request or version gets Kafka's error, and only ApiVersions may be repeated",
-        arguments: [(18, 3), (999, 0), (0, 2), (1, 12)])
+        arguments: [(18, 4), (999, 0), (0, 2), (1, 12)])
     func versions(key: Int, version: Int) async throws {
         try await withServers { servers, _ in
             let client = KafkaClient(servers[0])
@@ -194,7 +195,7 @@ struct KafkaTests {
         }
     }
 
-    @Test("A fetch waits for a record of Swift, and Swift reads the records of Kafka, apart from compressed batches")
+    @Test("A fetch waits for a record of Swift, and Swift reads the records of Kafka, also compressed")
     func bothSides() async throws {
         try await withServers { servers, stream in
             let fields =
@@ -205,10 +206,11 @@ struct KafkaTests {
             let fetch = Task { await KafkaClient(servers[1]).exchange(frame).map { Array($0.rest.dropFirst(45)) } }
             try await stream.append(7)
             let fetched = try RecordBatch(#require(await fetch.value))
-            _ = try fetched.checked()
+            _ = try fetched.admitted(by: TopicSettings([:]), at: 0)
             #expect(fetched.deliveries(from: 0, of: 0).map { $0.event(as: Int.self).text } == ["0 7"])
-            for bytes in [batch((21..<23, 1)), batch()] { _ = try await KafkaClient(servers[0]).produce(bytes) }
-            #expect(try await stream.first(4) == ["0 7", "1..<3 compressed", "3 1", "4 2"])
+            let compressed = try RecordBatch(batch()).admitted(by: TopicSettings(["compression.type": "gzip"]), at: 0)
+            for bytes in [compressed.bytes, batch()] { _ = try await KafkaClient(servers[0]).produce(bytes) }
+            #expect(try await stream.first(4) == ["0 7", "1 1", "2 2", "3 1"])
         }
     }
 
@@ -227,7 +229,7 @@ struct KafkaTests {
                 ("cleanup.policy", "compact", 0..<1), ("retention.records", "1", 0..<2),
                 ("cleanup.policy", "delete", 2..<3),
             ] {
-                try await stream.append(1)
+                try await stream.append(1, key: "k")
                 let fields: [Field] = [
                     .int32(1), .int8(2), .string("a"), .int32(1), .string(name), .int8(0), .string(value), .int8(0),
                 ]
@@ -284,8 +286,8 @@ struct KafkaTests {
     func settings() async throws {
         try await withServers { servers, _ in
             let cases: [(String, String, ErrorCode)] = [
-                ("retension.ms", "-1", .invalidConfig), ("message.timestamp.type", "LogAppendTime", .invalidConfig),
-                ("max.message.bytes", "1000", .invalidConfig), ("min.insync.replicas", "3", .invalidConfig),
+                ("retension.ms", "-1", .invalidConfig), ("message.timestamp.type", "Now", .invalidConfig),
+                ("max.message.bytes", "99999999", .invalidConfig), ("min.insync.replicas", "3", .invalidConfig),
                 ("message.timestamp.type", "CreateTime", .none), ("min.insync.replicas", "2", .none),
                 ("segment.bytes", "1000000", .none),
             ]
@@ -297,6 +299,30 @@ struct KafkaTests {
                 let code = try await KafkaClient(servers[0]).code(.createTopics, 0, fields, skipping: 7)
                 #expect(code == expected, "\(name)")
             }
+        }
+    }
+
+    @Test("A transaction with a refused batch commits only after a stored batch has replaced it")
+    func refusedBatch() async throws {
+        try await withServers { servers, stream throws in
+            let producer = try await stream.streams.initialize("t", timeout: 60_000, known: nil)
+            let client = KafkaClient(servers[0])
+            let identity: [Field] = [.string("t"), .int64(producer.id), .int16(producer.epoch)]
+            let whole = batch((21..<23, 16), (43..<51, producer.id), (51..<53, producer.epoch), (53..<57, 0))
+            #expect(try await client.produce(whole, transaction: "t") == "invalidTxnState")
+            _ = try await client.ask(.addPartitionsToTxn, 0, identity + Field.partition())
+            #expect(try await client.produce(whole.dropLast() + [9], transaction: "t") == "corruptMessage")
+            #expect(try await client.code(.endTxn, 0, identity + [.int8(1)], skipping: 4) == .invalidTxnState)
+            #expect(try await KafkaClient(servers[1]).produce(whole, transaction: "t") == "0")
+            for (committed, expected) in [(1, ErrorCode.none), (1, .none), (0, .invalidTxnState)] {
+                #expect(try await client.code(.endTxn, 0, identity + [.int8(committed)], skipping: 4) == expected)
+            }
+            #expect(try await stream.all() == ["0 1", "1 2"])
+
+            // The next transaction begins at another node, and a late commit arrives on the first connection.
+            _ = try await KafkaClient(servers[1]).ask(.addPartitionsToTxn, 0, identity + Field.partition())
+            #expect(await client.exchange(Field.frame(API.endTxn.rawValue, 0, identity + [.int8(1)])) == nil)
+            #expect(try await stream.streams.transactionalProducer("t")?.open != nil)
         }
     }
 
@@ -322,6 +348,7 @@ struct KafkaTests {
     @Test("No damaged request ends a node, or makes the replicas differ", arguments: 0..<2 as Range<UInt64>)
     func fuzzing(seed: UInt64) async throws {
         let member: [Field] = [.string("g"), .int32(-1), .string("")]
+        let producer: [Field] = [.string("t"), .int64(1), .int16(0)]
         let valid: [(API, Int, [Field])] = [
             (
                 .fetch, 4,
@@ -351,9 +378,25 @@ struct KafkaTests {
                     .string("9"), .int32(0), .int8(0),
                 ]
             ),
-            (.deleteTopics, 0, [.int32(1), .string("b")]), (.deleteRecords, 0, Field.partition() + [.int64(1)]),
+            (.deleteTopics, 0, [.int32(1), .string("b"), .int32(0)]),
+            (.deleteRecords, 0, Field.partition() + [.int64(1), .int32(0)]),
             (.deleteGroups, 0, [.int32(1), .string("g")]),
-            (.describeConfigs, 1, [.int32(1), .int8(2), .string("a"), .int32(-1)]),
+            (.describeConfigs, 1, [.int32(1), .int8(2), .string("a"), .int32(-1), .int8(1)]),
+            (.alterConfigs, 0, [.int32(1), .int8(2), .string("a"), .int32(0), .int8(0)]),
+            (.createPartitions, 0, [.int32(1), .string("b"), .int32(3), .int32(-1), .int32(0), .int8(0)]),
+            (.offsetDelete, 0, [.string("g")] + Field.partition()), (.describeLogDirs, 0, Field.partition()),
+            (
+                .initProducerID, 3,
+                [.int8(0), .int8(2), .int8(116), .int32(1000), .int64(-1), .int16(-1), .int8(1), .int8(0), .int8(0)]
+            ),
+            (.addPartitionsToTxn, 0, producer + Field.partition()), (.addOffsetsToTxn, 0, producer + [.string("g")]),
+            (.endTxn, 0, producer + [.int8(1)]),
+            (
+                .txnOffsetCommit, 0,
+                [.string("t"), .string("g"), .int64(1), .int16(0)] + Field.partition() + [.int64(1), .string("")]
+            ),
+            (.describeTransactions, 0, [0, 2, 2, 116, 0].map(Field.int8)),
+            (.listTransactions, 0, [0, 1, 1, 0].map(Field.int8)),
             (
                 .incrementalAlterConfigs, 0,
                 [

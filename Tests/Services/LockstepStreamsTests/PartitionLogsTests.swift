@@ -1,3 +1,4 @@
+import LockstepStorage
 import Testing
 
 @testable import LockstepStreams
@@ -7,15 +8,30 @@ struct PartitionLogsTests {
     @Test("The deletion of a long stream never scans again what it has removed")
     func discarding() throws {
         let id = PartitionID(stream: 1, index: 0)
-        let all = id..<PartitionID(stream: 2, index: 0)
-        let bytes = RecordBatch.bytes(ofValue: [1])
-        let batch = try RecordBatch(bytes)
+        let append = Append(batch: RecordBatch.bytes(ofValue: [1]))
         var logs = PartitionLogs()
         var partition = Partition()
-        for _ in 0..<LogLimits.removalsMax + 5 { partition = logs.append(bytes, batch, to: id, partition, at: 0) }
-        #expect(logs.discardBatches(in: all) == LogLimits.removalsMax)
-        // This batch stands where the tombstones are, so a scan that passed them would count it.
-        _ = logs.append(bytes, batch, to: id, Partition(), at: 0)
-        #expect(logs.discardBatches(in: all) == 5)
+        for _ in 0..<15 { _ = try logs.append(append, to: id, &partition, lastEarlierProducer: 0, at: 0) }
+        var budget = 10
+        #expect(logs.discard(id, budget: &budget) == false)
+        // This batch stands where the tombstones are, so a scan that passed them would remove it.
+        partition = Partition()
+        _ = try logs.append(append, to: id, &partition, lastEarlierProducer: 0, at: 0)
+        budget = 10
+        #expect(logs.discard(id, budget: &budget) == true)
+        #expect(logs.batches.summaries.map(\.key.end) == [1])
+    }
+
+    @Test("A batch that arrives after the marker of its transaction does not open that transaction again")
+    func lateBatch() throws {
+        let id = PartitionID(stream: 1, index: 0)
+        let producer = ProducerEpoch(id: 1, epoch: 0)
+        let append = Append(
+            batch: RecordBatch.bytes(of: [RawRecord(key: nil, value: [])], inTransactionOf: producer), transaction: 5)
+        var logs = PartitionLogs()
+        var partition = Partition()
+        logs.write(Marker(transaction: 5, producer: producer, isCommit: false), to: id, &partition, at: 0)
+        #expect(throws: StreamError.self) { try logs.append(append, to: id, &partition, lastEarlierProducer: 0, at: 0) }
+        #expect(partition.end == 0 && partition.transactions.isEmpty)
     }
 }

@@ -7,12 +7,16 @@ import Testing
 @testable import LockstepStreams
 
 /// Hosts streams in memory on some nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
-func hostStreams(on nodes: [Node], durability: Durability = .inMemory) async throws -> [Streams] {
+func hostStreams(on nodes: [Node], durability: Durability = .inMemory, shards: Int = 1, replicas: Int? = nil)
+    async throws -> [Streams]
+{
     var options = GroupOptions(durability: durability)
     options.restoresOneIn = 50
     options.auditInterval = 10
     var all: [Streams] = []
-    for task in nodes.map({ node in Task { [options] in try await node.streams(options: options) } }) {
+    for task in nodes.map({ node in
+        Task { [options] in try await node.streams(shards: shards, replicas: replicas, options: options) }
+    }) {
         all.append(try await task.value)
     }
     return all
@@ -31,7 +35,53 @@ extension StreamEvent {
     }
 }
 
+extension Streams {
+    func member(subscribingTo topics: [String], instance: String? = nil, sessionTimeout: Int = 60_000) async throws
+        -> ConsumerGroup.Member
+    {
+        var member = ConsumerGroup.Member(
+            id: try await newMember(for: "test"), client: "", host: "", kind: "consumer",
+            strategies: [.init("range", subscription: ConsumerProtocol.subscription(to: topics))],
+            sessionTimeout: sessionTimeout, rebalanceTimeout: 0)
+        member.instance = instance
+        member.isNew = true
+        return member
+    }
+
+    /// Makes a member the only member of the group `g`.
+    func settle(_ member: ConsumerGroup.Member) async throws -> Membership {
+        let membership = Membership(
+            group: "g", member: member.id, generation: try await join("g", as: member).generation,
+            instance: member.instance)
+        _ = try await sync(membership, [member.id: [1]])
+        return membership
+    }
+}
+
+extension ConsumerGroup.Membership {
+    static let outsider = Self(group: "g", member: "", generation: -1)
+}
+
 extension RecordStream {
+    /// Returns the events that a reader gets now.
+    func all() async throws -> [String] {
+        let ends = try await resolve(.latest, in: nil)
+        var reader = try await StreamReader(
+            of: topic, in: streams, from: resolve(.earliest, in: nil), takesNewPartitions: false)
+        var events: [String] = []
+        while ends.contains(where: { reader.offsets[$0, default: 0] < $1 }) {
+            try await reader.advance()
+            events += reader.take(count: .max, bytes: .max).map { $0.event(as: Value.self).text }
+        }
+        return events
+    }
+
+    func store(_ batches: [[UInt8]]) async throws {
+        for outcome in try await streams.append(batches.map { Append(batch: $0) }, to: batches.map { _ in topic[0] }) {
+            _ = try outcome.get()
+        }
+    }
+
     func first(_ count: Int, from start: StreamStart = .earliest) async throws -> [String] {
         try await records(from: start).prefix(count).reduce(into: []) { $0.append($1.text) }
     }
@@ -55,10 +105,12 @@ distributed actor Ledger {
 struct StreamTests {
     private struct Order: Codable, Equatable { let item: String }
 
-    @Test("Members and clients read the records of each key in their order, from the past and as they arrive")
-    func order() async throws {
+    @Test(
+        "Members and clients read the records of each key in their order, from the past and as they arrive",
+        arguments: [(1, nil), (3, 1)])
+    func order(shards: Int, replicas: Int?) async throws {
         try await withCluster(of: 3) { nodes in
-            let streams = try await hostStreams(on: nodes)
+            let streams = try await hostStreams(on: nodes, shards: shards, replicas: replicas)
             var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
             configuration.key = nodes[0].configuration.key
             let client = try await Client.connect(configuration)
@@ -90,7 +142,8 @@ struct StreamTests {
                 for partition in 0..<4 {
                     let own = records.filter { $0.id.partition == partition }
                     let written = zip(places, orders).filter { $0.0.partition == partition }
-                    #expect(own.map(\.id) == written.map(\.0) && own.map(\.id.offset) == Array(own.indices))
+                    #expect(own.map(\.id) == written.map(\.0))
+                    if shards == 1 { #expect(own.map(\.id.offset) == Array(own.indices)) }
                     #expect(own.map(\.value) == written.map(\.1.value) && own.map(\.key) == written.map(\.1.key))
                 }
             }
@@ -102,7 +155,7 @@ struct StreamTests {
     func partitioning() async throws {
         try await withCluster(of: 1) { nodes in
             let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int.self, partitions: 1000)
-            #expect(["", "a", "ab", "abc", "123456789"].map(stream.partition) == [681, 524, 434, 107, 566])
+            #expect(["", "a", "ab", "abc", "123456789"].map(stream.partition(for:)) == [681, 524, 434, 107, 566])
         }
     }
 
@@ -114,7 +167,7 @@ struct StreamTests {
             let batches = [10, 30, 20, 40].map {
                 RecordBatch.bytes(of: [RawRecord(time: $0, key: nil, value: Array("\($0)".utf8), headers: [])])
             }
-            _ = try await streams.log.append(batches.map { Append($0, to: PartitionName("a", 0)) })
+            try await stream.store(batches)
             for (milliseconds, expected) in [(0, "0 10"), (15, "1 30"), (30, "1 30"), (31, "3 40")] {
                 #expect(
                     try await stream.first(1, from: .time(Timestamp(nanoseconds: Int64(milliseconds) * 1_000_000))) == [
@@ -173,22 +226,23 @@ struct StreamTests {
         try await withCluster(of: 1) { nodes in
             let streams = try await hostStreams(on: nodes)[0]
             let stream = try await streams.stream("a", of: Int.self)
-            _ = try await streams.log.append(
-                Array(repeating: Append(RecordBatch.bytes(ofValue: [49]), to: PartitionName("a", 0)), count: 9000))
-            _ = try await streams.log.commit(
-                [Position(PartitionName("a", 0), offset: 8000)], as: .init(group: "g", member: "", generation: -1),
-                stream: nil)
+            try await stream.store(Array(repeating: RecordBatch.bytes(ofValue: [49]), count: 9000))
+            try await streams.commit([(stream.topic[0], 8000, "")], as: .outsider)
             try await stream.setRetention(Retention(records: 4500))
             for line in [
-                #"stream_bytes{group="streams",stream="a"} 310500"#,
-                #"consumer_lag_records{group="streams",consumer="g",stream="a"} 1000"#,
+                #"stream_bytes{group="streams.coordinator",stream="a"} 310500"#,
+                #"consumer_lag_records{group="streams.coordinator",consumer="g",stream="a"} 1000"#,
             ] {
                 try await eventually { await nodes[0].report().prometheusText.contains("lockstep_\(line)\n") }
             }
             try await streams.expectInvariants()
             try await streams.delete("a")
             try await streams.expectInvariants()
-            try await eventually { await nodes[0].report().groups.first { $0.name == "streams" }?.replica.entries == 0 }
+            try await eventually {
+                await nodes[0].report().groups.filter {
+                    ["streams.coordinator", "streams.partitions/0"].contains($0.name)
+                }.map(\.replica.entries) == [0, 0]
+            }
         }
     }
 
@@ -224,7 +278,7 @@ struct StreamTests {
             }
             func write(_ values: Range<Int>, members count: Int) async throws {
                 try await eventually {
-                    try await streams[0].log.group("g").map { $0.phase == .stable && $0.members.count == count } == true
+                    try await streams[0].group("g").map { $0.phase == .stable && $0.members.count == count } == true
                 }
                 try await stream.append(contentsOf: values.map { ("\($0)", $0) })
                 try await eventually { seen.values.withLock { $0.count } >= values.upperBound }
@@ -261,42 +315,106 @@ struct StreamTests {
         }
     }
 
-    @Test("Deleting a stream removes the members of the groups that subscribe to it, which would keep their offsets")
+    @Test(
+        "Deleting a stream begins a rebalance, and its subscribers are removed only if the name comes back before that ends"
+    )
     func deletionEndsGenerations() async throws {
         try await withCluster(of: 1) { nodes in
             let streams = try await hostStreams(on: nodes)[0]
-            var memberships: [ConsumerGroup.Membership] = []
-            for name in ["a", "b"] {
-                _ = try await streams.stream(name, of: Int.self)
-                var subscription = ByteWriter()
-                subscription.array([name]) { $0.string($1) }
-                let member = ConsumerGroup.Member(
-                    id: try await streams.log.newMember(for: "test"), client: "", host: "", kind: "consumer",
-                    strategies: [.init("range", subscription: subscription.written)], sessionTimeout: 60_000,
-                    rebalanceTimeout: 0)
-                let generation = try await streams.log.joinAndWait(name, as: member).generation
-                memberships.append(.init(group: name, member: member.id, generation: generation))
-            }
+            for name in ["a", "b", "c"] { _ = try await streams.stream(name, of: Int.self) }
+            let membership = try await streams.settle(
+                streams.member(
+                    subscribingTo: ["a", "b"] + (0..<5000).map { String(repeating: "x", count: 100) + "\($0)" }))
+            try await streams.delete("c")
+            try await streams.heartbeat(membership)
             try await streams.delete("a")
-            await #expect(throws: StreamError.unknownMember) { try await streams.log.heartbeat(memberships[0]) }
-            try await streams.log.heartbeat(memberships[1])
+            await #expect(throws: StreamError.rebalancing) { try await streams.heartbeat(membership) }
+            #expect(try await streams.sync(membership, [:]) == [1])
+            try await streams.commit([(streams.topic("b")[0], 0, "")], as: membership)
+            _ = try await streams.stream("a", of: Int.self)
+            await #expect(throws: StreamError.unknownMember) { try await streams.heartbeat(membership) }
+        }
+    }
+
+    @Test(
+        "A static member that restarts fences its former self, and causes a rebalance only if its topics have changed")
+    func staticMembers() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            var memberships: [ConsumerGroup.Membership] = []
+            for topic in ["a", "a", "b"] {
+                memberships.append(try await streams.settle(streams.member(subscribingTo: [topic], instance: "i")))
+            }
+            #expect(memberships.map(\.generation) == [1, 1, 2])
+            await #expect(throws: StreamError.fencedInstance) { try await streams.heartbeat(memberships[1]) }
+            try await streams.leave("g", member: "", instance: "i")
+            #expect(try await streams.group("g") == nil)
+        }
+    }
+
+    @Test("Heartbeats and unchanged commits keep a member without any update, and a silent member is removed")
+    func heartbeats() async throws {
+        try await withCluster(of: 2) { nodes in
+            let streams = try await hostStreams(on: nodes)[1]
+            let position = (try await streams.stream("a", of: Int.self).topic[0], 0, "")
+            let membership = try await streams.settle(streams.member(subscribingTo: ["a"], sessionTimeout: 3000))
+            try await streams.commit([position], as: membership)
+            let updates = try await streams.coordinator.group.status().updates
+            for _ in 0..<50 {
+                try await streams.heartbeat(membership)
+                try await streams.commit([position], as: membership)
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            #expect(try await streams.coordinator.group.status().updates == updates)
+            try await eventually { try await streams.group("g")?.phase == .empty }
+        }
+    }
+
+    @Test("The positions of a group go when the group has been empty for a week")
+    func idleGroups() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let streams = try await hostStreams(on: [cluster["a"]])[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            try await streams.commit([(stream.topic[0], 0, "")], as: .outsider)
+            try await cluster.advanceClock(by: .seconds(6 * 86_400))
+            try await streams.coordinator.removeIfIdle("g")
+            #expect(try await stream.positions(of: "g") == [0: 0])
+            try await eventually {
+                try await cluster.advanceClock(by: .seconds(86_400))
+                return try await stream.positions(of: "g").isEmpty
+            }
+        }
+    }
+
+    @Test("A reader gets the partitions that are added, and a write that is repeated after the growth is stored once")
+    func growth() async throws {
+        try await withCluster(of: 2) { nodes in
+            let streams = try await hostStreams(on: nodes, shards: 2)
+            let stream = try await streams[0].stream("a", of: Int.self)
+            var reader = try await streams[1].stream("a", of: Int.self).records().makeAsyncIterator()
+            let first = try await stream.append(1, key: "abc", id: WriteID(producer: "p", sequence: 1))
+            #expect(try await reader.next()?.text == "0 1")
+            try await stream.grow(toPartitions: 2)
+            #expect(try await stream.append(1, key: "abc", id: WriteID(producer: "p", sequence: 1)) == first)
+            #expect(try await stream.append(2, key: "abc").partition == 1)
+            #expect(try await reader.next()?.text == "0 2")
         }
     }
 
     @Test("Members that join at the same time all get a generation, and no error")
     func joiningTogether() async throws {
         try await withCluster(of: 1) { nodes in
-            let log = try await hostStreams(on: nodes)[0].log
+            let streams = try await hostStreams(on: nodes)[0]
             var ids: [String] = []
-            for _ in 0..<10 { ids.append(try await log.newMember(for: "test")) }
+            for _ in 0..<10 { ids.append(try await streams.newMember(for: "test")) }
             try await withThrowingDiscardingTaskGroup { tasks in
                 for id in ids {
                     let member = ConsumerGroup.Member(
                         id: id, client: "", host: "", kind: "c", strategies: [.init("r", subscription: [])],
                         sessionTimeout: 60_000, rebalanceTimeout: 0)
                     tasks.addTask {
-                        _ = try await log.joinAndWait("g", as: member)
-                        try await log.leave("g", member: id)
+                        _ = try await streams.join("g", as: member)
+                        try await streams.leave("g", member: id, instance: nil)
                     }
                 }
             }

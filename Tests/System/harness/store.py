@@ -23,18 +23,19 @@ def victims_of(fault, first):
 
 
 class Store(contextlib.AbstractContextManager):
-    """The nodes 0, 1 and 2, which serve for a `with` block. `options` are further arguments of `lockstep store`.
+    """The nodes 0, 1 and 2, or others, which serve for a `with` block. `options` are further arguments of `lockstep store`.
 
     `processes` has the process of each node. A test may add other processes under names of its own, and they end with the store.
     """
 
-    def __init__(self, *options, password=None):
+    def __init__(self, *options, password=None, nodes=NODES):
         self.options = list(options)
         self.password = password
+        self.nodes = nodes
         self.folder = Path(tempfile.mkdtemp(prefix="lockstep-store-"))
         self.cluster = self.folder.name
-        self.addresses = [LOOPBACK for _ in NODES]
-        self.ports = free_ports(len(NODES))
+        self.addresses = [LOOPBACK for _ in self.nodes]
+        self.ports = free_ports(len(self.nodes))
         self.processes = {}
 
     def __enter__(self):
@@ -59,7 +60,7 @@ class Store(contextlib.AbstractContextManager):
         return [LOCKSTEP, "store", "--data", self.path(node), "--port", self.ports[node], *self.options]
 
     def settings(self, node):
-        settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_NAME": f"node-{node}", "LOCKSTEP_EXPECTING": str(len(NODES))}
+        settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_NAME": f"node-{node}", "LOCKSTEP_EXPECTING": str(len(self.nodes))}
         if self.password:
             settings["LOCKSTEP_STORE_PASSWORD"] = self.password
         return settings
@@ -69,10 +70,10 @@ class Store(contextlib.AbstractContextManager):
 
     def start_all(self):
         """Starts the nodes that do not run, and waits until all nodes serve."""
-        for node in NODES:
+        for node in self.nodes:
             if node not in self.processes or self.processes[node].poll() is not None:
                 self.start(node)
-        for node in NODES:
+        for node in self.nodes:
             connect_when_serving(self.ports[node], self.addresses[node], self.password).close()
 
     def connect(self, node):
@@ -85,12 +86,12 @@ class Store(contextlib.AbstractContextManager):
 class KafkaStore(Store):
     """A store with a Kafka port on each node. `brokers` has the addresses of these ports."""
 
-    def __init__(self, *options, password=None):
-        super().__init__(*options, password=password)
+    def __init__(self, *options, password=None, nodes=NODES):
+        super().__init__(*options, password=password, nodes=nodes)
         # Ports that are drawn together cannot overlap.
-        ports = free_ports(2 * len(NODES))
-        self.ports = ports[: len(NODES)]
-        self.kafka_ports = ports[len(NODES) :]
+        ports = free_ports(2 * len(self.nodes))
+        self.ports = ports[: len(self.nodes)]
+        self.kafka_ports = ports[len(self.nodes) :]
         self.brokers = [f"{LOOPBACK}:{port}" for port in self.kafka_ports]
 
     def command(self, node):
@@ -98,7 +99,7 @@ class KafkaStore(Store):
 
     def start_all(self):
         super().start_all()
-        until(lambda: all(map(is_open, self.kafka_ports)), "all Kafka ports are open")
+        until(lambda: all(is_open(self.kafka_ports[node]) for node in self.nodes), "all Kafka ports are open")
 
 
 def start_mount(store, directory, *options):

@@ -393,14 +393,15 @@ def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_n
                 produce()
             run_mirror()
             region.kill("mirror")
-            region.run("group", "delete", "streams")
+            for group in ["coordinator", "partitions", "partitions/0"]:
+                region.run("group", "delete", f"streams.{group}")
             restart("--kafka-port=0")
         produce()
         restart()
         if not has_deleted_namesake:
             run_mirror()
         assert region.spawn("promotion", *region.promotion()).wait(TIMEOUT_SECONDS) != 0
-        assert 'it lacks updates of "streams"' in region.log("promotion")
+        assert 'it lacks updates of "streams.' in region.log("promotion")
         assert region.connect(0)("SET", "a", 1) == "OK"
 
 

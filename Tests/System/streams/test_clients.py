@@ -84,8 +84,6 @@ def test_confluent_kafka_produces_consumes_and_administers(store):
     result(tools.delete_consumer_groups(["billing"]))
     result(tools.delete_topics(["orders"]))
     assert "orders" not in tools.list_topics(timeout=30).topics
-    transactional = confluent.Producer(settings | {"transactional.id": "a", "log_level": 0})
-    assert error_of(lambda: transactional.init_transactions(30)) == "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 
 
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])

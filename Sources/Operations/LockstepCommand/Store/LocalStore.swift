@@ -118,7 +118,8 @@ struct LocalStore {
             "monitoring": command.monitoringAddress.map { NodeAddress($0.host, port: $0.port + index).description },
             "parent": "\(getpid())",
         ]
-        let flags = command.onDisk ? ["--on-disk"] : []
+        let flags =
+            (command.onDisk ? ["--on-disk"] : []) + (command.kafkaExplicitTopics ? ["--kafka-explicit-topics"] : [])
         let settings = [
             "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=\(Self.name(ofNode: index))", "LOCKSTEP_EXPECTING=\(count)",
         ]

@@ -51,6 +51,9 @@ struct StoreRunCommand: AsyncParsableCommand {
             "The number of partitions of a topic that a Kafka client creates by using it.", valueName: "count"))
     var kafkaPartitions = 1
 
+    @Flag(help: "Let no Kafka client create a topic by using it.")
+    var kafkaExplicitTopics = false
+
     @Option(
         help: ArgumentHelp(
             "The address at which clients connect. Beyond loopback, a password is required.", valueName: "host"))
@@ -62,7 +65,10 @@ struct StoreRunCommand: AsyncParsableCommand {
             valueName: "host"))
     var announce: String?
 
-    @Option(help: "The number of shards of a new store. 'lockstep shards resize store --to N' changes it later.")
+    @Option(
+        help:
+            "The number of shards of a new store, and of its streams. 'lockstep shards resize' changes it later, for 'store' or for 'streams.partitions'."
+    )
     var shards = 1
 
     @Option(
@@ -127,8 +133,8 @@ struct StoreRunCommand: AsyncParsableCommand {
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
         try ValidationError.check(filesSize ?? 1, in: 1...FileTree.sizeMax, named: "--files-size")
         try ValidationError.check(filesHistory ?? 1, in: 1...1 << 62, named: "--files-history")
-        guard kafkaPort != nil || kafkaPartitions == 1 else {
-            throw ValidationError("--kafka-partitions has no effect without a port. Add --kafka-port.")
+        guard kafkaPort != nil || kafkaPartitions == 1 && !kafkaExplicitTopics else {
+            throw ValidationError("The options for Kafka have no effect without a port. Add --kafka-port.")
         }
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
             throw ValidationError("Give both --tls-certificate and --tls-key.")
@@ -199,17 +205,24 @@ struct StoreRunCommand: AsyncParsableCommand {
         if try remembered(onDisk ? 1 : nil, as: "on-disk") != nil { options.keyedStorage = .disk }
         let namespace = try await node.namespace(
             shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone, options: options)
-        let streams = kafkaPort == nil ? nil : try await node.streams()
+        let streams = kafkaPort == nil ? nil : try await node.streams(shards: shards, replicas: replicas)
         let files = try await hostFiles(on: node)
         var settings = server
         settings.connectionsMax = min(
             server.connectionsMax, openFilesMax / 8 * (streams == nil ? 6 : 3))
         // Each server hosts a group and then waits for its data, which must not delay the other server's group.
-        let opening = Task { [settings] in try await RedisServer(serving: namespace, on: node, settings) }
+        let authorizer = StoreAuthorizer()
+        let opening = Task { [settings] in
+            let server = try await RedisServer(serving: namespace, on: node, settings)
+            await server.publishUsers(in: authorizer.users)
+            return server
+        }
         settings.listen = NodeAddress(bind, port: kafkaPort ?? 0)
         let kafka: KafkaServer? =
             if let streams {
-                try await KafkaServer(serving: streams, on: node, settings, partitions: kafkaPartitions)
+                try await KafkaServer(
+                    serving: streams, on: node, settings, partitions: kafkaPartitions,
+                    createsTopics: !kafkaExplicitTopics, authorizer: authorizer)
             } else { nil }
         let redis = try await opening.value
         // After the last group is hosted, because a call in between would cost a returning node two more view changes.

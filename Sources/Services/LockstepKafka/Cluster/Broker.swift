@@ -30,10 +30,17 @@ final class Broker: Sendable {
     /// The number of partitions of a topic for which no number is given.
     let defaultPartitionCount: Int
     let connections: Connections
-    let arrivals = Arrivals()
+    /// True if a client creates a topic by using it.
+    let createsTopics: Bool
+    let authorizer: any KafkaAuthorizer
     private let list: BrokerList.Handle
 
-    init(_ streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int) async throws {
+    init(
+        _ streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int, createsTopics: Bool,
+        authorizer: any KafkaAuthorizer
+    ) async throws {
+        self.createsTopics = createsTopics
+        self.authorizer = authorizer
         self.streams = streams
         self.node = node
         self.configuration = configuration
@@ -42,7 +49,7 @@ final class Broker: Sendable {
             countMax: configuration.connectionsMax, bytesMax: await configuration.bufferLimit(on: node))
         var options = GroupOptions()
         options.allowedAtMemoryLimit = ["announce"]
-        list = try await node.host(GroupID("\(streams.log.group.id.name).kafka"), options: options) {
+        list = try await node.host(GroupID("\(streams.name).kafka"), options: options) {
             BrokerList(actorSystem: $0)
         }
     }
@@ -57,11 +64,9 @@ final class Broker: Sendable {
     func waitUntilServing() async throws {
         while true {
             do {
-                _ = try await streams.log.describe([])
-                return
-            } catch let error as LockstepError where error.isTransient {
-                try await Task.sleep(for: Self.startupPause)
-            }
+                if try await streams.isConverted { return }
+            } catch let error as LockstepError where error.isTransient {}
+            try await Task.sleep(for: Self.startupPause)
         }
     }
 
@@ -70,11 +75,18 @@ final class Broker: Sendable {
         Int(FNV1a.hash32(text.utf8) >> 1)
     }
 
-    /// Returns the brokers in the order of their numbers. Throws if the list stays empty, so the result has at least one broker.
-    func entries() async throws -> [BrokerList.Entry] {
+    /// Returns the brokers. Throws if the list stays empty, so the result has at least one broker.
+    func roster() async throws -> Roster {
         for _ in 0..<Self.emptyListReadsMax {
-            let entries = try await list.reading(.leased).entries()
-            if !entries.isEmpty { return entries }
+            let listed = try await list.reading(.leased).brokers()
+            if !listed.running.isEmpty {
+                let missingMembers =
+                    await node.views.first { _ in true }.map { node.configuration.expecting - $0.members.count } ?? 0
+                let nodeCount = list.group.members.count + max(missingMembers, listed.failed.count)
+                return Roster(
+                    running: listed.running, failed: listed.failed,
+                    replicaCount: min(streams.replicaCount ?? .max, nodeCount))
+            }
             try await Task.sleep(for: Self.emptyListPause)
         }
         throw CancellationError()
@@ -88,7 +100,7 @@ final class Broker: Sendable {
         repeat {
             if !isInContact {
                 connections.closeAll()
-            } else if (try? await list.reading(.local).entries().contains(entry)) != true {
+            } else if (try? await list.reading(.local).brokers().running.contains(entry)) != true {
                 try? await list.announce(entry)
             }
         } while (try? await Task.sleep(for: Self.announcementPause)) != nil

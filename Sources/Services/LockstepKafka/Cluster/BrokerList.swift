@@ -11,22 +11,31 @@ distributed actor BrokerList: ViewAware {
         let address: NodeAddress
     }
 
+    @Wire
+    struct Brokers: Codable, Sendable {
+        /// In the order of their numbers.
+        let running: [Entry]
+        let failed: [Int]
+    }
+
     private var byIncarnation = ReplicatedSortedMap<UInt64, Entry>()
+    /// The brokers that have failed, until they come back or a new broker takes their place.
+    private var failed: [Int] = []
 
     /// Adds the broker of the calling node, until that node leaves the view.
     distributed func announce(_ entry: Entry) { byIncarnation[context.caller.incarnation] = entry }
 
-    /// Returns the brokers in the order of their numbers.
-    @Query distributed func entries() -> [Entry] { byIncarnation.map(\.value).sorted { $0.id < $1.id } }
+    @Query distributed func brokers() -> Brokers {
+        Brokers(running: byIncarnation.map(\.value).sorted { $0.id < $1.id }, failed: failed)
+    }
 
-    func viewChanged(_ view: GroupView) { for member in view.gone { byIncarnation[member.incarnation] = nil } }
-}
-
-// The roles only spread the clients over the brokers. The list must not be empty.
-extension [BrokerList.Entry] {
-    /// Returns the broker that is named as the coordinator of a consumer group.
-    func coordinator(of group: String) -> Element { self[Broker.hash(group) % count] }
-
-    /// Returns the broker that is named as the leader of a partition.
-    func leader(of partition: Int, in topic: String) -> Element { self[(Broker.hash(topic) + partition) % count] }
+    func viewChanged(_ view: GroupView) {
+        for member in view.gone {
+            byIncarnation[member.incarnation] = nil
+            if !view.change.left.contains(member) { failed.append(Broker.hash(member.name)) }
+        }
+        for member in view.joined where !failed.isEmpty {
+            failed.remove(at: failed.firstIndex(of: Broker.hash(member.name)) ?? 0)
+        }
+    }
 }

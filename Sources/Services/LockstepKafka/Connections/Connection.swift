@@ -71,13 +71,18 @@ final class Connection: ChannelInboundHandler, Sendable {
         }
     }
 
-    /// Sends bytes, and waits until the system has taken them.
-    func send(_ bytes: [UInt8]) async throws {
-        let rest = bytes.dropFirst(socket?.write(bytes) ?? 0)
-        guard !rest.isEmpty else { return }
-        let sent: EventLoopFuture<Void> = channel.writeAndFlush(channel.allocator.buffer(bytes: rest))
-        let isLarge = bytes.count > Self.countedResponseBytes
-        if isLarge { connections.note(bytes.count + state.withLock { $0.input.readableBytes }, of: channel) }
+    /// Sends some pieces, and waits until the system has taken them.
+    func send(_ pieces: [[UInt8]]) async throws {
+        var rest = ByteBuffer()
+        for piece in pieces {
+            rest.writeBytes(piece.dropFirst(rest.readableBytes == 0 ? socket?.write(piece) ?? 0 : 0))
+        }
+        guard rest.readableBytes > 0 else { return }
+        let sent: EventLoopFuture<Void> = channel.writeAndFlush(rest)
+        let byteCount = pieces.reduce(0) { $0 + $1.count }
+        if byteCount > Self.countedResponseBytes {
+            connections.note(byteCount + state.withLock { $0.input.readableBytes }, of: channel)
+        }
         let timer = channel.eventLoop.scheduleTask(in: Self.sendTimeout) { self.channel.close(promise: nil) }
         defer { timer.cancel() }
         try await sent.get()

@@ -1,3 +1,4 @@
+import Lockstep
 import LockstepStreams
 
 /// An error as a client gets it. Only some responses have room for the message.
@@ -10,10 +11,25 @@ struct Refusal: Error {
         self.message = message
     }
 
-    init(_ error: StreamError) { self.init(ErrorCode(error), error.description) }
+    /// Returns nil for a failure of the cluster.
+    init?(_ error: any Error) {
+        switch error {
+        case let refusal as Refusal: self = refusal
+        case let error as StreamError: self.init(ErrorCode(error), error.description)
+        case let error as LockstepError where error.code == .overloaded: self.init(.storageError, error.message)
+        default: return nil
+        }
+    }
 
-    static let noTransactions = Refusal(
-        .transactionalIDAuthorizationFailed, "Lockstep has no Kafka transactions. Remove the setting transactional.id.")
+    /// Returns the error of one partition. After the failure of a shard, a client asks for the partition's leader and tries again.
+    init(ofPartition error: any Error) {
+        let hasNotRun = (error as? LockstepError)?.mayHaveRun == false
+        self = Refusal(error) ?? Refusal(hasNotRun ? .notLeaderOrFollower : .requestTimedOut, "\(error)")
+    }
+}
+
+extension Result where Failure == Refusal {
+    var code: ErrorCode { failure?.code ?? .none }
 }
 
 extension Result {

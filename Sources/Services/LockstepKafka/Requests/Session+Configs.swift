@@ -1,87 +1,140 @@
 import Lockstep
 import LockstepStreams
 
-// The requests that read and change the settings of topics.
+// The requests that read and change settings.
 extension Session {
-    /// The `resource_type` of a topic.
-    private static let topicResourceType = 2
-    /// The `config_source` of a setting that belongs to one topic.
-    private static let dynamicTopicConfig = 1
-    /// The `config_operation` that resets a setting. The operation before it sets a value, and later operations edit a list.
-    private static let deleteOperation = 1
+    private enum ResourceType: Int { case topic = 2, broker = 4 }
+    private enum ConfigSource: Int { case dynamicTopicConfig = 1, staticBrokerConfig = 4, defaultConfig = 5 }
+    private enum ConfigOperation: Int { case set, delete, append, subtract }
 
-    private func retention(of name: String) async throws -> Retention {
-        guard let stream = try await log.describe([name]).first else { throw StreamError.noSuchStream(name) }
-        return stream.retention
+    /// The most resources of one request, which allows for all topics. The answer for each is a hundred times its size.
+    private static let resourcesMax = 11_000
+
+    func describeConfigs(_ request: DescribeConfigsRequest) async throws -> DescribeConfigsResponse {
+        guard request.resources.count <= Self.resourcesMax else { throw ByteReader.Malformed() }
+        let roster = try await broker.roster()
+        let topics = try await streams.topics(request.resources.map(\.resourceName))
+        var response = DescribeConfigsResponse()
+        for resource in request.resources {
+            let layers = try await attempt { try settings(of: resource, topics[resource.resourceName], roster) }
+            let names = Set(layers.value?.flatMap(\.values.keys) ?? []).filter {
+                resource.configurationKeys.isEmpty || resource.configurationKeys.contains($0)
+            }
+            let configs = names.sorted().map { name in
+                let synonyms = (layers.value ?? []).compactMap { source, values in
+                    values[name].map { DescribeConfigsResponse.Synonym(name: name, value: $0, source: source.rawValue) }
+                }
+                let source = ConfigSource(rawValue: synonyms[0].source)
+                return DescribeConfigsResponse.Config(
+                    name: name, value: synonyms[0].value, readOnly: source == .staticBrokerConfig,
+                    isDefault: source == .defaultConfig, configSource: synonyms[0].source,
+                    synonyms: request.includeSynonyms ? synonyms : [])
+            }
+            response.results.append(
+                .init(
+                    errorCode: layers.code, errorMessage: layers.failure?.message, resourceType: resource.resourceType,
+                    resourceName: resource.resourceName, configs: configs))
+        }
+        return response
     }
 
-    func describeConfigs(_ request: Request) async throws {
-        let version = request.version
-        let resources = try request.input.array { input in
-            let resourceType = try input.int8()
-            let resourceName = try input.string()
-            let configurationKeys = try input.array { try $0.string() }
-            return (resourceType, resourceName, configurationKeys)
-        }
-
-        request.writeThrottleTime()
-        request.output.int32(resources.count)  // results
-        for (resourceType, resourceName, configurationKeys) in resources {
-            let settings = try await attempt {
-                if resourceType == Self.topicResourceType { return try await retention(of: resourceName).settings }
-                return [TopicSetting(name: "message.max.bytes", value: "\(RecordBatch.bytesMax)")]
-            }
-            var configs = settings.value ?? []
-            // A request without keys asks for all settings.
-            if !configurationKeys.isEmpty { configs.removeAll { !configurationKeys.contains($0.name) } }
-            request.output.errorCode(settings.failure)
-            request.output.errorMessage(settings.failure)
-            request.output.int8(resourceType)
-            request.output.string(resourceName)
-            request.output.array(configs) { output, config in
-                output.string(config.name)
-                output.string(config.value)
-                output.bool(false)  // read_only
-                if version == 0 { output.bool(false) }  // is_default
-                if version >= 1 { output.int8(Self.dynamicTopicConfig) }  // config_source
-                output.bool(false)  // is_sensitive
-                if version >= 1 { output.emptyArray() }  // synonyms
-            }
+    /// Returns the settings of a resource by their sources. The first source that has a setting decides.
+    private func settings(of resource: DescribeConfigsRequest.Resource, _ topic: Topic?, _ roster: Roster) throws -> [(
+        source: ConfigSource, values: [String: String]
+    )] {
+        var defaults = TopicSettings.defaults
+        defaults["min.insync.replicas"] = "\(roster.quorum)"
+        switch ResourceType(rawValue: resource.resourceType) {
+        case .topic:
+            if !maySee(resource.resourceName) { try check(.read(topic: resource.resourceName)) }
+            guard let topic else { throw StreamError.noSuchStream(resource.resourceName) }
+            return [(.dynamicTopicConfig, topic.settings.own), (.defaultConfig, defaults)]
+        case .broker:
+            var values = [
+                "auto.create.topics.enable": "\(broker.createsTopics)",
+                "default.replication.factor": "\(roster.replicaCount)", "delete.topic.enable": "true",
+                "num.partitions": "\(broker.defaultPartitionCount)",
+            ]
+            values["message.max.bytes"] = defaults["max.message.bytes"]
+            for name in ["compression.type", "min.insync.replicas"] { values[name] = defaults[name] }
+            for name in [
+                "cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms", "segment.bytes",
+            ] { values["log.\(name)"] = defaults[name] }
+            return [(.staticBrokerConfig, values)]
+        case nil: throw Refusal(.invalidRequest, "Only topics and brokers have settings.")
         }
     }
 
-    func incrementalAlterConfigs(_ request: Request) async throws {
-        let resources = try request.input.array { input in
-            let resourceType = try input.int8()
-            let resourceName = try input.string()
-            let configs = try input.array { input in
-                let name = try input.string()
-                let configOperation = try input.int8()
-                let value = try input.optionalString()
-                let setting = TopicSetting(name: name, value: configOperation == Self.deleteOperation ? nil : value)
-                return (setting: setting, editsList: configOperation > Self.deleteOperation)
-            }
-            return (resourceType, resourceName, configs)
-        }
-        let validateOnly = try request.input.bool()
+    /// Throws if a topic asks for more replicas in sync than a write needs.
+    func check(settings: [String: String], _ roster: Roster) throws {
+        guard let text = settings["min.insync.replicas"], Int(text).map({ $0 <= roster.quorum }) != true else { return }
+        throw Refusal(
+            .invalidConfig,
+            "min.insync.replicas is \"\(text)\", but writes go on with a majority of the replicas. Set 1 to \(roster.quorum)."
+        )
+    }
 
-        request.writeThrottleTime()
-        request.output.int32(resources.count)  // responses
-        for (resourceType, resourceName, configs) in resources {
-            let refusal = try await attempt {
-                guard resourceType == Self.topicResourceType else {
-                    throw Refusal(.invalidRequest, "Only the settings of topics can be changed.")
-                }
-                guard !configs.contains(where: \.editsList) else {
-                    throw Refusal(.invalidConfig, "Set the whole value instead of a part.")
-                }
-                let changed = try await retention(of: resourceName).applying(configs.map(\.setting), quorum: quorum)
-                if !validateOnly { try await log.setRetention(of: resourceName, to: changed) }
-            }.failure
-            request.output.errorCode(refusal)
-            request.output.errorMessage(refusal)
-            request.output.int8(resourceType)
-            request.output.string(resourceName)
+    func alterConfigs(_ request: AlterConfigsRequest) async throws -> AlterConfigsResponse {
+        var response = AlterConfigsResponse()
+        for resource in request.resources {
+            let answer = try await alter(
+                resource.resourceName, ofType: resource.resourceType, isTrial: request.validateOnly
+            ) { own in
+                own = Dictionary(resource.configs.map { ($0.name, $0.value ?? "") }) { $1 }
+            }
+            response.responses.append(answer)
         }
+        return response
+    }
+
+    func incrementalAlterConfigs(_ request: IncrementalAlterConfigsRequest) async throws
+        -> IncrementalAlterConfigsResponse
+    {
+        var response = IncrementalAlterConfigsResponse()
+        for resource in request.resources {
+            let answer = try await alter(
+                resource.resourceName, ofType: resource.resourceType, isTrial: request.validateOnly
+            ) { own in
+                for config in resource.configs {
+                    own[config.name] = try Self.value(
+                        after: config, own[config.name] ?? TopicSettings.defaults[config.name])
+                }
+            }
+            response.responses.append(answer)
+        }
+        return response
+    }
+
+    private static func value(after config: IncrementalAlterConfigsRequest.Config, _ present: String?) throws -> String?
+    {
+        func parts(_ list: String?) -> Set<Substring> { Set(list?.split { $0 == "," || $0 == " " } ?? []) }
+        let isList = config.name == "cleanup.policy"
+        return switch ConfigOperation(rawValue: config.configOperation) {
+        case .set: config.value ?? ""
+        // An unknown name stays, so that it is refused.
+        case .delete: present == nil ? "" : nil
+        case .append where isList: parts(present).union(parts(config.value)).sorted().joined(separator: ",")
+        case .subtract where isList: parts(present).subtracting(parts(config.value)).sorted().joined(separator: ",")
+        default: throw Refusal(.invalidConfig, "\(config.name) is no list. Set the whole value.")
+        }
+    }
+
+    private func alter(
+        _ name: String, ofType type: Int, isTrial: Bool, _ change: (inout [String: String]) throws -> Void
+    ) async throws -> AlterConfigsResponse.Resource {
+        let outcome = try await attempt {
+            guard ResourceType(rawValue: type) == .topic else {
+                throw Refusal(.invalidRequest, "Only the settings of topics can be changed.")
+            }
+            try check(.manage(topic: name))
+            let roster = try await broker.roster()
+            try await streams.configure(name, isTrial: isTrial) { own in
+                let former = own
+                try change(&own)
+                try check(settings: own.filter { former[$0] != $1 }, roster)
+            }
+        }
+        return .init(
+            errorCode: outcome.code, errorMessage: outcome.failure?.message, resourceType: type, resourceName: name)
     }
 }

@@ -4,215 +4,156 @@ import NIOCore
 
 // The requests of consumer groups. The groups are replicated state, so a member keeps its assignment when its coordinator dies.
 extension Session {
-    /// The `key_type` of a consumer group. The only other type is that of a transaction.
-    private static let groupKeyType = 0
+    private enum KeyType: Int { case group, transaction }
 
-    func findCoordinator(_ request: Request) async throws {
-        let key = try request.input.string()
-        let keyType = request.version >= 1 ? try request.input.int8() : Self.groupKeyType
+    func checkMaySee(group: String) throws { if !allows(.join(group: group)) { try check(.describe(group: group)) } }
 
-        let refusal = keyType == Self.groupKeyType ? nil : Refusal.noTransactions
-        let brokers = try await broker.entries()
-
-        request.writeThrottleTime(since: 1)
-        request.output.errorCode(refusal)
-        if request.version >= 1 { request.output.errorMessage(refusal) }
-        request.output.broker(refusal == nil ? brokers.coordinator(of: key) : nil)
+    func findCoordinator(_ request: FindCoordinatorRequest) async throws -> FindCoordinatorResponse {
+        let found = try await attempt {
+            switch KeyType(rawValue: request.keyType) {
+            case .group: try checkMaySee(group: request.key)
+            case .transaction: try check(.transact(id: request.key))
+            case nil: throw Refusal(.invalidRequest, "Only consumer groups and transactions have coordinators.")
+            }
+            return try await broker.roster().coordinator(of: request.key)
+        }
+        guard let entry = found.value else { return .init(errorCode: found.code, errorMessage: found.failure?.message) }
+        return .init(nodeID: entry.id, host: entry.address.host, port: entry.address.port)
     }
 
-    func joinGroup(_ request: Request) async throws {
-        let groupID = try request.input.string()
-        let sessionTimeoutMs = try request.input.int32()
-        let rebalanceTimeoutMs = request.version >= 1 ? try request.input.int32() : sessionTimeoutMs
-        var memberID = try request.input.string()
-        let protocolType = try request.input.string()
-        let protocols = try request.input.array { input in
-            let name = try input.string()
-            let metadata = try input.bytes()
-            return ConsumerGroup.Strategy(name, subscription: metadata)
-        }
-
+    func joinGroup(_ request: JoinGroupRequest) async throws -> JoinGroupResponse {
         lostGroup = nil
-        let isNew = memberID.isEmpty
-        if isNew { memberID = try await log.newMember(for: request.clientID) }
-        let member = ConsumerGroup.Member(
-            id: memberID, client: request.clientID, host: "/\(connection.channel.remoteAddress?.ipAddress ?? "")",
-            kind: protocolType, strategies: protocols, sessionTimeout: sessionTimeoutMs,
-            rebalanceTimeout: rebalanceTimeoutMs)
+        var member = ConsumerGroup.Member(
+            id: request.memberID, client: header.clientID,
+            host: "/\(connection.channel.remoteAddress?.ipAddress ?? "")", kind: request.protocolType,
+            strategies: request.protocols.map { .init($0.name, subscription: $0.metadata) },
+            sessionTimeout: request.sessionTimeoutMs, rebalanceTimeout: request.rebalanceTimeoutMs)
+        member.instance = request.groupInstanceID
         let joined = try await attempt {
-            // From version 4 on, a new member first gets its ID, and joins with a second request.
-            if isNew, request.version >= 4 { throw Refusal(.memberIDRequired, "") }
-            return try await log.joinAndWait(groupID, as: member)
+            try check(.join(group: request.groupID))
+            if member.id.isEmpty {
+                member.id = try await streams.newMember(for: member.instance ?? header.clientID)
+                member.isNew = true
+                // From version 4 on, a new member that is not static first gets its ID, and joins with a second request.
+                if header.requestAPIVersion >= 4, member.instance == nil { throw Refusal(.memberIDRequired, "") }
+            }
+            return try await streams.join(request.groupID, as: member)
         }
-
-        let generationID = joined.value?.generation ?? -1
-        let protocolName = joined.value?.strategy ?? ""
-        let members = joined.value?.members ?? []
-        let leader = members.first?.id ?? ""
-        request.writeThrottleTime(since: 2)
-        request.output.errorCode(joined.failure)
-        request.output.int32(generationID)
-        request.output.string(protocolName)
-        request.output.string(leader)
-        request.output.string(memberID)
-        request.output.array(memberID == leader ? members : []) { output, member in
-            output.string(member.id)  // member_id
-            output.bytes(member.subscription(for: protocolName) ?? [])  // metadata
+        guard let group = joined.value, let leader = group.members.first?.id else {
+            return .init(errorCode: joined.code, memberID: member.id)
         }
-    }
-
-    /// Reads the three fields with which the requests of a member begin.
-    private func readMembership(of request: Request) throws -> ConsumerGroup.Membership {
-        let groupID = try request.input.string()
-        let generationID = try request.input.int32()
-        let memberID = try request.input.string()
-        return ConsumerGroup.Membership(group: groupID, member: memberID, generation: generationID)
+        let shown = leader == member.id ? group.members : []
+        return .init(
+            generationID: group.generation, protocolName: group.strategy, leader: leader, memberID: member.id,
+            members: shown.map {
+                .init(
+                    memberID: $0.id, groupInstanceID: $0.instance, metadata: $0.subscription(for: group.strategy) ?? [])
+            })
     }
 
     /// Runs a call of a group's member, and notes if the group has gone on without that member.
-    private func attempt<Value>(as membership: ConsumerGroup.Membership, _ call: () async throws -> Value) async throws
-        -> Result<Value, Refusal>
+    func attempt<Value>(as request: some MemberRequest, _ call: (ConsumerGroup.Membership) async throws -> Value)
+        async throws -> Result<Value, Refusal>
     {
-        let result = try await attempt(call)
-        if let code = result.failure?.code, code == .unknownMemberID || code == .illegalGeneration {
-            lostGroup = membership.group
+        let result = try await attempt {
+            try check(.join(group: request.groupID))
+            return try await call(
+                .init(
+                    group: request.groupID, member: request.memberID, generation: request.generationID,
+                    instance: request.groupInstanceID))
+        }
+        if request.generationID >= 0, result.code == .unknownMemberID || result.code == .illegalGeneration {
+            lostGroup = request.groupID
         }
         return result
     }
 
-    func syncGroup(_ request: Request) async throws {
-        let membership = try readMembership(of: request)
-        let assignments = try request.input.array { input in
-            let memberID = try input.string()
-            let assignment = try input.bytes()
-            return (memberID, assignment)
-        }
-
-        let byMember = Dictionary(assignments) { _, last in last }
-        let assignment = try await attempt(as: membership) { try await log.syncAndWait(membership, byMember) }
-
-        request.writeThrottleTime(since: 1)
-        request.output.errorCode(assignment.failure)
-        request.output.bytes(assignment.value ?? [])
+    func syncGroup(_ request: SyncGroupRequest) async throws -> SyncGroupResponse {
+        let assignments = Dictionary(request.assignments.map { ($0.memberID, $0.assignment) }) { $1 }
+        let own = try await attempt(as: request) { try await streams.sync($0, assignments) }
+        return .init(errorCode: own.code, assignment: own.value ?? [])
     }
 
-    func heartbeat(_ request: Request) async throws {
-        let membership = try readMembership(of: request)
-        let refusal = try await attempt(as: membership) { try await log.heartbeat(membership) }.failure
-        request.writeThrottleTime(since: 1)
-        request.output.errorCode(refusal)
+    func heartbeat(_ request: HeartbeatRequest) async throws -> HeartbeatResponse {
+        .init(errorCode: try await attempt(as: request, streams.heartbeat).code)
     }
 
-    func leaveGroup(_ request: Request) async throws {
-        let groupID = try request.input.string()
-        let memberID = try request.input.string()
-        let refusal = try await attempt { try await log.leave(groupID, member: memberID) }.failure
-        request.writeThrottleTime(since: 1)
-        request.output.errorCode(refusal)
-    }
-
-    // MARK: - Offsets
-
-    func offsetCommit(_ request: Request) async throws {
-        let version = request.version
-        let membership = try readMembership(of: request)
-        if version >= 7 { try request.input.skip(String.self, "group_instance_id") }
-        if (2...4).contains(version) { try request.input.skip(Int64.self, "retention_time_ms") }
-        let topics = try request.readTopics { input, partition in
-            let committedOffset = try input.int64()
-            if version >= 6 { try input.skip(Int32.self, "committed_leader_epoch") }
-            if version == 1 { try input.skip(Int64.self, "commit_timestamp") }
-            let committedMetadata = try input.string()
-            return Position(partition, offset: committedOffset, note: committedMetadata)
+    func leaveGroup(_ request: LeaveGroupRequest) async throws -> LeaveGroupResponse {
+        func leave(_ id: String, _ instance: String?) async throws -> ErrorCode {
+            try await attempt { try await streams.leave(request.groupID, member: id, instance: instance) }.code
         }
-
-        let positions = items(of: topics)
-        let outcome = try await attempt(as: membership) {
-            // aiokafka commits once more without a generation, as a tool does. After a restore, that offset would skip records.
-            if membership.generation < 0, membership.group == lostGroup { throw StreamError.unknownMember }
-            return try await log.commit(positions, as: membership, stream: nil)
+        guard allows(.join(group: request.groupID)) else { return .init(errorCode: .groupAuthorizationFailed) }
+        guard header.requestAPIVersion >= 3 else { return .init(errorCode: try await leave(request.memberID, nil)) }
+        var response = LeaveGroupResponse()
+        for member in request.members {
+            response.members.append(
+                .init(
+                    memberID: member.memberID, groupInstanceID: member.groupInstanceID,
+                    errorCode: try await leave(member.memberID, member.groupInstanceID)))
         }
-        let refusals: [Refusal?] =
-            switch outcome {
-            case .success(let results): results.map { $0.error.map(Refusal.init) }
-            case .failure(let refusal): Array(repeating: refusal, count: positions.count)
-            }
-
-        request.writeThrottleTime(since: 3)
-        request.writeTopics(topics, refusals) { output, refusal in output.errorCode(refusal) }
-    }
-
-    func offsetFetch(_ request: Request) async throws {
-        let version = request.version
-        let groupID = try request.input.string()
-        // A null array of topics asks for all positions of the group.
-        var lookahead = request.input
-        let asksForAll = try lookahead.int32() == -1
-        let asked = asksForAll ? nil : try request.readTopics { _, partition in partition }
-
-        let names = asked.map { Array(Set($0.map(\.name))) }
-        let committed = try await log.committed(by: groupID, in: names)
-        let positions = Dictionary(committed.map { ($0.partition, $0) }) { _, last in last }
-        let topics = asked ?? Self.topics(of: committed.map(\.partition))
-
-        request.writeThrottleTime(since: 3)
-        request.writeTopics(topics, items(of: topics).map { positions[$0] }) { output, position in
-            output.int64(position?.offset ?? -1)  // committed_offset
-            if version >= 5 { output.int32(-1) }  // committed_leader_epoch
-            output.string(position?.note ?? "")  // metadata
-            output.errorCode(nil)
-        }
-        if version >= 2 { request.output.errorCode(nil) }
-    }
-
-    /// Groups partitions by their topics.
-    private static func topics(of partitions: [PartitionName]) -> Topics<PartitionName> {
-        Dictionary(grouping: partitions, by: \.stream).map { name, partitions in
-            (name, partitions.map { (index: $0.index, item: $0) })
-        }
+        return response
     }
 
     // MARK: - For tools
 
-    func listGroups(_ request: Request) async throws {
-        let groups = try await log.groupKinds().sorted(by: <)
+    func listGroups(_ request: ListGroupsRequest) async throws -> ListGroupsResponse {
+        let states = Set(request.statesFilter.map { $0.lowercased() })
+        let roster = try await broker.roster()
         // A tool asks every broker and joins the lists, so each broker names only the groups that it coordinates.
-        let brokers = try await broker.entries()
-        let coordinated = groups.filter { brokers.coordinator(of: $0.key).id == broker.id }
-
-        request.writeThrottleTime(since: 1)
-        request.output.errorCode(nil)
-        request.output.array(coordinated) { output, group in
-            output.string(group.key)  // group_id
-            output.string(group.value)  // protocol_type
-        }
+        let groups = try await streams.listGroups().filter { roster.coordinator(of: $0.name).id == broker.id }
+            .filter { states.isEmpty || states.contains($0.phase.rawValue.lowercased()) }
+            .filter { allows(.describe(group: $0.name)) || allows(.join(group: $0.name)) }
+        return .init(
+            groups: groups.map { .init(groupID: $0.name, protocolType: $0.kind, groupState: $0.phase.rawValue) })
     }
 
-    func describeGroups(_ request: Request) async throws {
-        let groupIDs = Set(try request.input.array { try $0.string() }).sorted()
-        request.writeThrottleTime(since: 1)
-        request.output.int32(groupIDs.count)  // groups
-        for groupID in groupIDs {
-            let group = try await log.group(groupID)
-            let protocolName = group?.strategy ?? ""
-            request.output.errorCode(nil)
-            request.output.string(groupID)
-            request.output.string(group?.phase.rawValue ?? "Dead")  // group_state
-            request.output.string(group?.kind ?? "")  // protocol_type
-            request.output.string(protocolName)  // protocol_data
-            request.output.array(group?.members ?? []) { output, member in
-                output.string(member.id)  // member_id
-                output.string(member.client)  // client_id
-                output.string(member.host)  // client_host
-                output.bytes(member.subscription(for: protocolName) ?? [])  // member_metadata
-                output.bytes(member.assignment)  // member_assignment
+    func describeGroups(_ request: DescribeGroupsRequest) async throws -> DescribeGroupsResponse {
+        var response = DescribeGroupsResponse()
+        var seen = Set<String>()
+        for name in request.groups where seen.insert(name).inserted {
+            let found = try await attempt {
+                try checkMaySee(group: name)
+                return try await streams.group(name)
             }
-            if request.version >= 3 { request.output.unknownAuthorizedOperations() }
+            guard case .success(let group?) = found else {
+                response.groups.append(.init(errorCode: found.code, groupID: name, groupState: "Dead"))
+                continue
+            }
+            let members = group.members.map {
+                DescribeGroupsResponse.Member(
+                    memberID: $0.id, groupInstanceID: $0.instance, clientID: $0.client, clientHost: $0.host,
+                    memberMetadata: $0.subscription(for: group.strategy) ?? [], memberAssignment: $0.assignment)
+            }
+            response.groups.append(
+                .init(
+                    groupID: name, groupState: group.phase.rawValue, protocolType: group.kind,
+                    protocolData: group.strategy, members: members))
         }
+        return response
     }
 
-    func deleteGroups(_ request: Request) async throws {
-        request.writeThrottleTime()
-        try await answerEachName(of: request) { groupID in try await log.deleteGroup(groupID) }
+    func deleteGroups(_ request: DeleteGroupsRequest) async throws -> DeleteGroupsResponse {
+        var response = DeleteGroupsResponse()
+        for name in request.groupsNames {
+            let outcome = try await attempt {
+                try check(.join(group: name))
+                try await streams.deleteGroup(name)
+            }
+            response.results.append(.init(groupID: name, errorCode: outcome.code))
+        }
+        return response
     }
 }
+
+/// A request that names a member in one generation of its group.
+protocol MemberRequest {
+    var groupID: String { get }
+    var generationID: Int { get }
+    var memberID: String { get }
+    var groupInstanceID: String? { get }
+}
+
+extension SyncGroupRequest: MemberRequest {}
+extension HeartbeatRequest: MemberRequest {}
+extension OffsetCommitRequest: MemberRequest {}
+extension TxnOffsetCommitRequest: MemberRequest {}

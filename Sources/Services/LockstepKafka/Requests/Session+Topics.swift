@@ -3,112 +3,135 @@ import LockstepStreams
 
 // The requests about the cluster and its topics.
 extension Session {
-    /// The number of nodes that make a majority.
-    var quorum: Int { log.group.members.count / 2 + 1 }
-
-    func metadata(_ request: Request) async throws {
-        let version = request.version
-        var names = try request.input.optionalArray { try $0.string() }
+    func metadata(_ request: MetadataRequest) async throws -> MetadataResponse {
+        var names = request.topics?.map(\.name)
         // Null asks for all topics. Version 0 has no null, and asks for all topics with an empty array.
-        if version == 0, names == [] { names = nil }
-        let allowAutoTopicCreation = version >= 4 ? try request.input.bool() : true
+        if header.requestAPIVersion == 0, names == [] { names = nil }
+        let topics = try await find(names, createsMissing: request.allowAutoTopicCreation && broker.createsTopics)
+        let placements = try await placements(of: topics.compactMap(\.topic.value))
+        let roster = try await broker.roster()
+        return MetadataResponse(
+            brokers: roster.running.map { .init(nodeID: $0.id, host: $0.address.host, port: $0.address.port) },
+            clusterID: broker.node.configuration.cluster, controllerID: roster.running[0].id,
+            topics: topics.map { name, topic in
+                .init(
+                    errorCode: topic.code, name: name,
+                    partitions: (topic.value?.homes ?? []).enumerated().map {
+                        roster.describe($0, of: name, on: placements[$1])
+                    })
+            })
+    }
 
-        let topics = try await describeTopics(names, createsMissing: allowAutoTopicCreation)
-        let brokers = try await broker.entries()
-
-        request.writeThrottleTime(since: 3)
-        request.output.array(brokers) { output, entry in
-            output.broker(entry)
-            if version >= 1 { output.string(nil) }  // rack
+    /// Returns the topic or the error for each of some names. For nil it returns all topics that the user may see.
+    private func find(_ names: [String]?, createsMissing: Bool) async throws -> [(
+        name: String, topic: Result<Topic, Refusal>
+    )] {
+        guard let names else {
+            return try await streams.allTopics().filter { maySee($0.name) }.map { ($0.name, .success($0)) }
         }
-        if version >= 2 { request.output.string(broker.node.configuration.cluster) }  // cluster_id
-        if version >= 1 { request.output.int32(brokers[0].id) }  // controller_id
-        request.output.array(topics) { output, topic in
-            let partitionCount = topic.stream.value?.partitionCount ?? 0
-            output.errorCode(topic.stream.failure)
-            output.string(topic.name)
-            if version >= 1 { output.bool(false) }  // is_internal
-            output.array(0..<partitionCount) { output, partitionIndex in
-                output.errorCode(nil)
-                output.int32(partitionIndex)
-                output.int32(brokers.leader(of: partitionIndex, in: topic.name).id)  // leader_id
-                if version >= 7 { output.int32(-1) }  // leader_epoch
-                output.array(brokers) { $0.int32($1.id) }  // replica_nodes
-                output.array(brokers) { $0.int32($1.id) }  // isr_nodes
-                if version >= 5 { output.emptyArray() }  // offline_replicas
+        let present = try await streams.topics(names)
+        var found: [(name: String, topic: Result<Topic, Refusal>)] = []
+        for name in Set(names).sorted() {
+            let topic = try await attempt {
+                if !maySee(name) { try check(.read(topic: name)) }
+                if let topic = present[name] { return topic }
+                guard Topic.isValid(name) else { throw StreamError.invalidName(name) }
+                guard createsMissing, allows(.write(topic: name)) else { throw StreamError.noSuchStream(name) }
+                return try await streams.open(name, partitions: broker.defaultPartitionCount, TopicSettings([:]))
             }
-            if version >= 8 { output.unknownAuthorizedOperations() }  // topic_authorized_operations
+            found.append((name, topic))
         }
-        if version >= 8 { request.output.unknownAuthorizedOperations() }  // cluster_authorized_operations
+        return found
     }
 
-    /// Returns the stream or the error for each of some names. For nil it returns all streams.
-    private func describeTopics(_ names: [String]?, createsMissing: Bool) async throws
-        -> [(name: String, stream: Result<StreamDescription, Refusal>)]
-    {
-        let distinctNames = names.map { Set($0).sorted() }
-        let present = try await log.describe(distinctNames)
-        var topics = present.map { (name: $0.name, stream: Result<_, Refusal>.success($0)) }
-        let missing = Set(distinctNames ?? []).subtracting(present.map(\.name))
-        for name in missing.sorted() {
-            let stream = try await attempt {
-                guard createsMissing else { throw StreamError.noSuchStream(name) }
-                return try await broker.streams.open(
-                    name, partitions: broker.defaultPartitionCount, retention: .standard)
+    private func placements(of topics: [Topic]) async throws -> [Int: GroupStatus.Placement] {
+        var placements: [Int: GroupStatus.Placement] = [:]
+        for shard in Set(topics.flatMap(\.homes)) { placements[shard] = try await streams.placement(ofShard: shard) }
+        return placements
+    }
+
+    func createTopics(_ request: CreateTopicsRequest) async throws -> CreateTopicsResponse {
+        let roster = try await broker.roster()
+        var response = CreateTopicsResponse()
+        for topic in request.topics {
+            let outcome = try await attempt {
+                try check(.manage(topic: topic.name))
+                guard topic.replicationFactor == -1 || (1...roster.replicaCount).contains(topic.replicationFactor)
+                else {
+                    throw Refusal(
+                        .invalidReplicationFactor,
+                        "Each partition has \(roster.replicaCount) replicas. Ask for at most that many.")
+                }
+                try check(assignments: topic.assignments.map(\.brokerIDs), roster)
+                let own = Dictionary(topic.configs.map { ($0.name, $0.value ?? "") }) { $1 }
+                try check(settings: own, roster)
+                let implied = topic.assignments.isEmpty ? broker.defaultPartitionCount : topic.assignments.count
+                try await streams.create(
+                    topic.name, partitions: topic.numPartitions == -1 ? implied : topic.numPartitions,
+                    TopicSettings(own), isTrial: request.validateOnly)
             }
-            topics.append((name, stream))
+            response.topics.append(
+                .init(name: topic.name, errorCode: outcome.code, errorMessage: outcome.failure?.message))
         }
-        return topics
+        return response
     }
 
-    func createTopics(_ request: Request) async throws {
-        let topics = try request.input.array(readCreatableTopic)
-        try request.input.skip(Int32.self, "timeout_ms")
-        let validateOnly = request.version >= 1 ? try request.input.bool() : false
-
-        request.writeThrottleTime(since: 2)
-        request.output.int32(topics.count)  // topics
-        for (name, partitionCount, configs) in topics {
-            let refusal = try await attempt {
-                let retention = try Retention.standard.applying(configs, quorum: quorum)
-                _ = try await log.create(name, partitionCount: partitionCount, retention, isTrial: validateOnly)
-            }.failure
-            request.output.string(name)
-            request.output.errorCode(refusal)
-            if request.version >= 1 { request.output.errorMessage(refusal) }
+    /// Throws unless the named brokers get the partitions anyway.
+    private func check(assignments: [[Int]], _ roster: Roster) throws {
+        let certain = streams.replicaCount == nil ? roster.running.map(\.id) + roster.failed : []
+        guard assignments.joined().allSatisfy(certain.contains) else {
+            throw Refusal(
+                .invalidReplicaAssignment, "The store places the replicas itself. Give only the number of partitions.")
         }
     }
 
-    /// Reads one topic of `CreateTopics`. Every member has every partition, so the number and the placement of replicas are ignored.
-    private func readCreatableTopic(_ input: inout ByteReader) throws
-        -> (name: String, partitionCount: Int, configs: [TopicSetting])
-    {
-        let name = try input.string()
-        let numPartitions = try input.int32()
-        try input.skip(Int16.self, "replication_factor")
-        let assignments = try input.array { input in
-            let partitionIndex = try input.int32()
-            let brokerIDs = try input.array { try $0.int32() }
-            return (partitionIndex, brokerIDs)
+    func createPartitions(_ request: CreatePartitionsRequest) async throws -> CreatePartitionsResponse {
+        let roster = try await broker.roster()
+        var response = CreatePartitionsResponse()
+        for topic in request.topics {
+            let outcome = try await attempt {
+                try check(.manage(topic: topic.name))
+                try check(assignments: topic.assignments.map(\.brokerIDs), roster)
+                try await streams.grow(streams.topic(topic.name), to: topic.count, isTrial: request.validateOnly)
+            }
+            response.results.append(
+                .init(name: topic.name, errorCode: outcome.code, errorMessage: outcome.failure?.message))
         }
-        let configs = try input.array { TopicSetting(name: try $0.string(), value: try $0.optionalString()) }
-        guard numPartitions == -1 else { return (name, numPartitions, configs) }
-        return (name, assignments.isEmpty ? broker.defaultPartitionCount : assignments.count, configs)
+        return response
     }
 
-    func deleteTopics(_ request: Request) async throws {
-        request.writeThrottleTime(since: 1)
-        try await answerEachName(of: request) { name in try await log.delete(name) }
+    func deleteTopics(_ request: DeleteTopicsRequest) async throws -> DeleteTopicsResponse {
+        var response = DeleteTopicsResponse()
+        for name in request.topicNames {
+            let outcome = try await attempt {
+                try check(.manage(topic: name))
+                try await streams.delete(name)
+            }
+            response.responses.append(.init(name: name, errorCode: outcome.code))
+        }
+        return response
     }
 
-    /// Reads an array of names, makes a call for each name, and writes an array of the names with the errors of their calls.
-    func answerEachName(of request: Request, _ call: (String) async throws -> Void) async throws {
-        let names = try request.input.array { try $0.string() }
-        request.output.int32(names.count)
-        for name in names {
-            let refusal = try await attempt { try await call(name) }.failure
-            request.output.string(name)
-            request.output.errorCode(refusal)
+    /// Returns the sizes of the partitions of which this node has a replica.
+    func describeLogDirs(_ request: DescribeLogDirsRequest) async throws -> DescribeLogDirsResponse {
+        let wanted = request.topics.map {
+            Set($0.flatMap { topic in topic.partitions.map { PartitionName(topic.topic, $0) } })
         }
+        let topics = try await find(request.topics?.map(\.topic), createsMissing: false).compactMap(\.topic.value)
+        let configuration = broker.node.configuration
+        let local = try await placements(of: topics).filter { $0.value.replicas.contains(configuration.name) }
+        let partitions = topics.flatMap { zip($0.homes, $0.partitions) }.filter {
+            local[$0] != nil && wanted?.contains($1.name) != false
+        }.map(\.1)
+        var sizes: [String: [DescribeLogDirsResponse.Partition]] = [:]
+        for case (let partition, .success(let result)) in zip(
+            partitions, try await streams.offsets(of: partitions, within: Self.readTimeout))
+        {
+            sizes[partition.name.stream, default: []].append(
+                .init(partitionIndex: partition.name.index, partitionSize: result.byteCount))
+        }
+        return .init(results: [
+            .init(logDir: configuration.dataDirectory ?? "", topics: sizes.map { .init(name: $0, partitions: $1) })
+        ])
     }
 }

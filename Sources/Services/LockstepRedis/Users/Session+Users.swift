@@ -1,4 +1,4 @@
-@_spi(Services) import Lockstep
+import Lockstep
 import LockstepServing
 import LockstepStore
 
@@ -54,11 +54,7 @@ extension Session {
             )
         }
         let name = name ?? User.defaultName
-        let hash = password.sha256
-        func isAccepted() -> Bool {
-            guard let user = server.users[name], user.isEnabled else { return false }
-            return !user.needsPassword || user.passwords.contains { $0.description.isPassword(guessedAs: hash) }
-        }
+        func isAccepted() -> Bool { server.users[name]?.accepts(password) == true }
         // Another node may just have added the password.
         if !isAccepted() { await server.settings.refresh() }
         guard isAccepted() else {

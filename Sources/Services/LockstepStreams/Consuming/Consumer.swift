@@ -13,10 +13,10 @@ struct Consumer {
     /// The usual strategies of Kafka's clients. Only the leader assigns, so a member need not implement a strategy that it names.
     private static let strategies = ["range", "roundrobin"]
 
-    let log: StreamLog.Handle
+    let streams: Streams
     let group: String
     let stream: String
-    /// The member's ID; empty until the log has given out an ID, and after the group has removed the member.
+    /// The member's ID; empty until the coordinator has given out an ID, and after the group has removed the member.
     var id = ""
 
     /// Joins the next generation, and returns the partitions of this member.
@@ -25,15 +25,15 @@ struct Consumer {
         let strategies = Self.strategies.map { ConsumerGroup.Strategy($0, subscription: subscription) }
         while true {
             do {
-                if id.isEmpty { id = try await log.newMember(for: Self.clientID) }
+                if id.isEmpty { id = try await streams.newMember(for: Self.clientID) }
                 let member = ConsumerGroup.Member(
                     id: id, client: Self.clientID, host: "", kind: ConsumerProtocol.protocolType,
                     strategies: strategies,
                     sessionTimeout: Self.sessionTimeout, rebalanceTimeout: Self.rebalanceTimeout)
-                let joined = try await log.joinAndWait(group, as: member)
+                let joined = try await streams.join(group, as: member)
                 let membership = ConsumerGroup.Membership(group: group, member: id, generation: joined.generation)
                 let isLeader = joined.members.first?.id == id
-                let assignment = try await log.syncAndWait(membership, isLeader ? assignments(in: joined) : [:])
+                let assignment = try await streams.sync(membership, isLeader ? assignments(in: joined) : [:])
                 return (membership, try partitions(in: assignment))
             } catch StreamError.unknownMember {
                 id = ""
@@ -46,7 +46,7 @@ struct Consumer {
     /// Leaves the group, so that the other members need not wait for this member's session timeout.
     func leave() async {
         // If leaving fails, the group removes the member after that timeout.
-        try? await log.within(Self.leaveTimeout).leave(group, member: id)
+        try? await streams.coordinator.within(Self.leaveTimeout).leave(group, member: id, instance: nil)
     }
 
     private func partitions(in assignment: [UInt8]) throws -> [Int] {
@@ -70,10 +70,10 @@ struct Consumer {
             return (try? ConsumerProtocol.topics(in: subscription)) ?? []
         }
         var shares: [[ConsumerProtocol.TopicPartitions]] = group.members.map { _ in [] }
-        for stream in try await log.describe(Set(subscriptions.joined()).sorted()) {
+        for stream in try await streams.topics(Array(subscriptions.joined())).values {
             let subscribers = subscriptions.indices.filter { subscriptions[$0].contains(stream.name) }
             for (turn, member) in subscribers.enumerated() {
-                let partitions = stride(from: turn, to: stream.partitionCount, by: subscribers.count)
+                let partitions = stride(from: turn, to: stream.homes.count, by: subscribers.count)
                 shares[member].append((topic: stream.name, partitions: Array(partitions)))
             }
         }

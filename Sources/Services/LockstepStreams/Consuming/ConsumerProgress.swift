@@ -12,25 +12,25 @@ final class ConsumerProgress: Sendable {
     }
 
     /// The time between two reports. After a crash, another member handles the events of this time again.
-    private static let reportInterval = Duration.seconds(1)
+    static let reportInterval = Duration.seconds(1)
 
-    private let log: StreamLog.Handle
-    private let membership: ConsumerGroup.Membership
-    private let stream: (name: String, number: Int)
+    let membership: ConsumerGroup.Membership
+    private let streams: Streams
+    private let topic: Topic
     private let state: Mutex<State>
 
-    init(
-        log: StreamLog.Handle, _ membership: ConsumerGroup.Membership, stream: (name: String, number: Int),
-        offsets: [Int: Int]
-    ) {
-        self.log = log
+    init(_ membership: ConsumerGroup.Membership, of topic: Topic, in streams: Streams, offsets: [Int: Int]) {
+        self.streams = streams
         self.membership = membership
-        self.stream = stream
+        self.topic = topic
         state = Mutex(State(offsets: offsets))
     }
 
     /// True if the last report has failed, or has found that the generation is over.
     var isInDoubt: Bool { state.withLock { $0.isInDoubt } }
+
+    /// Notes that the events before some offsets have been handled.
+    func reach(_ offsets: [Int: Int]) { state.withLock { $0.offsets = offsets } }
 
     /// Notes that an event has been handled.
     func pass(_ delivery: StreamDelivery) {
@@ -50,13 +50,10 @@ final class ConsumerProgress: Sendable {
         defer { state.withLock { $0.isInDoubt = !isCurrent } }
         do {
             if offsets != committed {
-                let positions = offsets.map { Position(PartitionName(stream.name, $0.key), offset: $0.value) }
-                for result in try await log.commit(positions, as: membership, stream: stream.number) {
-                    _ = try result.checked()
-                }
+                try await streams.commit(offsets.map { (topic[$0.key], $0.value, "") }, as: membership)
                 state.withLock { $0.committed = offsets }
             }
-            try await log.heartbeat(membership)
+            try await streams.heartbeat(membership)
             isCurrent = true
         } catch StreamError.rebalancing, StreamError.staleGeneration, StreamError.unknownMember {
             // The member joins again.

@@ -6,7 +6,7 @@ public struct Gap: Codable, Sendable, Hashable {
         case removed
         /// The value is not of the reader's type. A reader of `[UInt8]` can read it.
         case undecodable
-        /// A Kafka producer has compressed the records. Only Kafka clients can read them.
+        /// Version 0.1.0 could not read compressed records. Only a call of an actor that this version has left can have this reason.
         case compressed
     }
 

@@ -10,6 +10,8 @@ public struct Record<Value: Sendable>: Sendable {
     public let key: String?
     /// The value.
     public let value: Value
+    /// True if the record has no value, which deletes its key from a compacted stream. ``value`` is then nil or empty.
+    public let isTombstone: Bool
     /// The headers, in their order.
     public let headers: [RecordHeader]
 }

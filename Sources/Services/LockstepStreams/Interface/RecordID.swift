@@ -2,6 +2,6 @@
 public struct RecordID: Sendable, Hashable, Codable {
     /// The index of the partition, from 0.
     public let partition: Int
-    /// The number of earlier records in the partition, including those that the retention has removed.
+    /// The number of earlier records and ends of transactions in the partition, including those that were removed.
     public let offset: Int
 }

@@ -1,4 +1,3 @@
-import DequeModule
 import Lockstep
 
 extension RecordStream {
@@ -27,19 +26,77 @@ extension RecordStream {
         in group: String, from start: StreamStart = .earliest,
         _ handle: nonisolated(nonsending) (StreamEvent<Value>) async throws -> Void
     ) async throws -> Never {
-        var consumer = Consumer(log: log, group: group, stream: name)
+        try await participate(in: group, from: start) { reader, progress in
+            while !progress.isInDoubt, let delivery = reader.take() {
+                try Task.checkCancellation()
+                try await handle(delivery.event())
+                progress.pass(delivery)
+            }
+            progress.reach(reader.offsets)
+        }
+    }
+
+    /// Reads the stream as ``consume(in:from:_:)`` does, and commits the group's positions together with the records that `handle` writes.
+    ///
+    /// ```swift
+    /// try await orders.transform(in: "charging") { event, transaction in
+    ///     if case .record(let order) = event { try await transaction.append(order.value.price, to: charges) }
+    /// }
+    /// ```
+    ///
+    /// Readers get the records of each event **exactly once**, whichever processes die. `handle` itself may run again for an event.
+    ///
+    /// - Parameters:
+    ///   - group: The name of the consumer group.
+    ///   - start: The place at which the group begins in a partition in which it has no position.
+    ///   - timeout: The timeout of each transaction. It must be well above the time for one event.
+    ///   - handle: Processes one event. The events of up to a tenth of the timeout share a transaction.
+    /// - Throws: The errors of ``consume(in:from:_:)`` and of ``Streams/withTransaction(timeout:_:)``.
+    public nonisolated(nonsending) func transform(
+        in group: String, from start: StreamStart = .earliest, timeout: Duration = .seconds(10),
+        _ handle: nonisolated(nonsending) (StreamEvent<Value>, StreamTransaction) async throws -> Void
+    ) async throws -> Never {
+        try await participate(in: group, from: start) { reader, progress in
+            guard let first = reader.take() else { return }
+            try await streams.withTransaction(timeout: timeout) { transaction in
+                let deadline = ContinuousClock.now + timeout / 10
+                try await handle(first.event(), transaction)
+                while .now < deadline, let delivery = reader.take() { try await handle(delivery.event(), transaction) }
+                try await transaction.setPositions(reader.offsets, in: topic, as: progress.membership)
+            }
+        }
+    }
+
+    /// A function that handles some of the events that a reader has.
+    private typealias Step = nonisolated(nonsending) (inout StreamReader, ConsumerProgress) async throws -> Void
+
+    private nonisolated(nonsending) func participate(in group: String, from start: StreamStart, _ step: Step)
+        async throws -> Never
+    {
+        var consumer = Consumer(streams: streams, group: group, stream: name)
+        let firstCount = try await presentTopic().homes.count
         do {
             while true {
-                try await log.group.outlivingInterruptions {
-                    let (membership, partitions) = try await consumer.join()
-                    let committed = try await positions(of: group)
-                    var offsets = try await records(from: start, partitions: partitions).offsets
-                    let kept = try await self.offsets()
-                    for (partition, position) in committed where offsets[partition] != nil {
-                        // A Kafka client can commit any number. Such a position counts as none, as it does for Kafka's clients.
-                        if (0...kept[partition].upperBound).contains(position) { offsets[partition] = position }
+                try await streams.coordinator.group.outlivingInterruptions {
+                    do {
+                        let (membership, partitions) = try await consumer.join()
+                        let committed = try await stablePositions(of: membership, in: partitions)
+                        var offsets = try await resolve(start, in: partitions)
+                        for (partition, outcome) in zip(
+                            partitions, try await streams.offsets(of: partitions.map { topic[$0] }))
+                        {
+                            let kept = try outcome.get()
+                            // All records of a partition that was added meanwhile are after the start.
+                            if partition >= firstCount { offsets[partition] = kept.start }
+                            // A Kafka client can commit any number. Such a position counts as none, as it does for Kafka's clients.
+                            if let position = committed[partition], (0...kept.end).contains(position) {
+                                offsets[partition] = position
+                            }
+                        }
+                        try await read(from: offsets, as: membership, step)
+                    } catch StreamError.rebalancing, StreamError.staleGeneration, StreamError.unknownMember {
+                        // The member joins again.
                     }
-                    try await read(records(from: .offsets(offsets), partitions: partitions), as: membership, handle)
                 }
             }
         } catch {
@@ -49,27 +106,34 @@ extension RecordStream {
         }
     }
 
+    /// Returns the positions of a group when no transaction can change them. The timeout of such a transaction ends the wait.
+    private func stablePositions(of membership: Streams.Membership, in partitions: [Int]) async throws -> [Int: Int] {
+        var backoff = Backoff(timeout: .milliseconds(2 * LogLimits.transactionTimeouts.upperBound))
+        while true {
+            let (positions, pending) = try await streams.committed(by: membership.group, in: [name])
+            if pending.isDisjoint(with: partitions.map { PartitionName(name, $0) }) {
+                return Dictionary(positions.map { ($0.partition.index, $0.offset) }) { $1 }
+            }
+            try await streams.heartbeat(membership)
+            try await backoff.wait(for: "the transaction of an earlier member")
+        }
+    }
+
     /// Handles events until the member has to join again.
-    private nonisolated(nonsending) func read(
-        _ records: Records<Value>, as membership: ConsumerGroup.Membership,
-        _ handle: nonisolated(nonsending) (StreamEvent<Value>) async throws -> Void
-    ) async throws {
-        let progress = ConsumerProgress(log: log, membership, stream: (name, number), offsets: records.offsets)
-        var iterator = records.makeAsyncIterator()
+    private nonisolated(nonsending) func read(from offsets: [Int: Int], as membership: Streams.Membership, _ step: Step)
+        async throws
+    {
+        let progress = ConsumerProgress(membership, of: topic, in: streams, offsets: offsets)
+        var reader = StreamReader(of: topic, in: streams, from: offsets, takesNewPartitions: false)
         var failure: (any Error)?
         guard try await progress.report() else { return }
         let heartbeats = Task { await progress.reportRegularly() }
         do {
             while true {
                 try Task.checkCancellation()
-                var generationMayBeOver = progress.isInDoubt
-                if let delivery = iterator.ready.popFirst() {
-                    try await handle(delivery.event())
-                    progress.pass(delivery)
-                } else if !generationMayBeOver {
-                    generationMayBeOver = try await iterator.advance(in: membership.group)
-                }
-                if generationMayBeOver, try await !progress.report() { break }
+                if progress.isInDoubt, try await !progress.report() { break }
+                try await reader.advance(waitingAtMost: ConsumerProgress.reportInterval / 2)
+                try await step(&reader, progress)
             }
         } catch {
             failure = error

@@ -1,25 +1,27 @@
-import FoundationEssentials
 import Lockstep
+import Synchronization
 
-/// A stream of typed records in partitions. Each partition numbers its records from 0, without gaps, and all readers see the same order.
+/// A stream of typed records in partitions. Each partition numbers its records from 0, and all readers see the same order.
 ///
 /// After the stream is deleted, appending and reading throw ``StreamError/noSuchStream(_:)``, even if a new stream has its name.
 public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// The name of the stream.
     public let name: String
-    /// The number of partitions.
-    public let partitionCount: Int
-    let number: Int
+    /// The number of partitions, as this process has last seen it.
+    public var partitionCount: Int { topic.homes.count }
+
     let streams: Streams
+    private let known: KnownTopic
 
-    var log: StreamLog.Handle { streams.log }
-
-    init(_ description: StreamDescription, in streams: Streams) {
-        name = description.name
-        partitionCount = description.partitionCount
+    init(_ topic: Topic, in streams: Streams) {
+        name = topic.name
+        known = KnownTopic(topic)
         self.streams = streams
-        number = description.number
     }
+
+    var topic: Topic { known.note(streams.router.cachedTopic(name)) }
+
+    func presentTopic() async throws -> Topic { known.note(try await streams.topic(of: topic[0])) }
 
     // MARK: - Writing
 
@@ -37,113 +39,130 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     public func append(_ value: Value, key: String? = nil, headers: [RecordHeader] = [], id: WriteID? = nil)
         async throws -> RecordID
     {
-        let partition = (key ?? id?.producer).map(partition(for:)) ?? .random(in: 0..<partitionCount)
-        var append = try append(CollectionOfOne(record(value, key, headers, at: Self.now)), to: partition)
-        append.id = id
-        return RecordID(partition: partition, offset: try await log.append([append])[0].checked().offset)
+        try await append(
+            RawRecord(key: key, value: ValueCoding.bytes(of: value), headers: headers), by: key ?? id?.producer, id: id)
     }
 
-    /// Appends several records in one update, and returns their places. All records are stored, or none.
+    /// Appends a tombstone: a record without a value. The compaction then removes the key's records, and later the tombstone.
     ///
-    /// Records without a key go to one partition, and so keep their order.
+    /// - Throws: ``StreamError/noSuchStream(_:)``.
+    @discardableResult
+    public func delete(key: String) async throws -> RecordID {
+        try await append(RawRecord(key: key, value: nil), by: key, id: nil)
+    }
+
+    private func append(_ record: RawRecord, by key: String?, id: WriteID?) async throws -> RecordID {
+        let topic = id == nil ? topic : try await presentTopic()
+        if let id, let key, let first = try await find(id, by: key, beforeGrowthOf: topic) { return first }
+        let partition =
+            key.map { Self.partition(for: $0, among: topic.homes.count) } ?? .random(in: topic.homes.indices)
+        let outcome = try await streams.append(
+            [Append(batch: topic.batch(of: [record]), id: id)], to: [topic[partition]])[0]
+        return RecordID(partition: partition, offset: try outcome.get().offset)
+    }
+
+    /// Returns the place of a write in a partition that its key has had while the stream was smaller.
+    private func find(_ write: WriteID, by key: String, beforeGrowthOf topic: Topic) async throws -> RecordID? {
+        let indices = topic.formerCounts.map { Self.partition(for: key, among: $0) }
+        let outcomes = try await streams.router.route(indices.map { topic[$0] }) { shard, _, targets in
+            try await shard.find(write, in: targets)
+        }
+        return try zip(indices, outcomes).map { RecordID(partition: $0, offset: try $1.get().offset) }.first {
+            $0.offset >= 0
+        }
+    }
+
+    /// Appends several records, and returns their places. All records are stored, or none.
+    ///
+    /// Records without a key go to one partition, and so keep their order. Records for several shards take a transaction.
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/batchTooLarge(bytes:)``, or the error of encoding a value.
     @discardableResult
     public func append(contentsOf records: [(key: String?, value: Value)]) async throws -> [RecordID] {
-        let time = Self.now
-        let partitionWithoutKey = Int.random(in: 0..<partitionCount)
+        let topic = topic
+        let partitionWithoutKey = Int.random(in: topic.homes.indices)
         var batches = [Int: [RawRecord]]()
         // Until the batches are stored, the offsets count from the start of each batch.
         var places = [RecordID]()
         for (key, value) in records {
-            let partition = key.map(partition(for:)) ?? partitionWithoutKey
+            let partition = key.map { Self.partition(for: $0, among: topic.homes.count) } ?? partitionWithoutKey
             places.append(RecordID(partition: partition, offset: batches[partition]?.count ?? 0))
-            batches[partition, default: []].append(try record(value, key, [], at: time))
+            batches[partition, default: []].append(try RawRecord(key: key, value: ValueCoding.bytes(of: value)))
         }
-        let appends = try batches.map { try append($0.value, to: $0.key) }
-        let results = try await log.append(appends)
-        let baseOffsets = Dictionary(
-            uniqueKeysWithValues: try zip(appends, results).map { ($0.partition.index, try $1.checked().offset) })
+        let offsets = try await appendTogether(batches.map { (topic[$0.key], $0.value) }, to: topic)
+        let baseOffsets = Dictionary(uniqueKeysWithValues: zip(batches.keys, offsets))
         return places.map {
             RecordID(partition: $0.partition, offset: baseOffsets[$0.partition, default: 0] + $0.offset)
         }
     }
 
-    private static var now: Int { Int(Date().timeIntervalSince1970 * 1000) }
-
-    private func record(_ value: Value, _ key: String?, _ headers: [RecordHeader], at time: Int) throws -> RawRecord {
-        RawRecord(
-            time: time, key: key.map { Array($0.utf8) }, value: try ValueCoding.bytes(of: value), headers: headers)
-    }
-
-    private func append(_ records: some Collection<RawRecord>, to partition: Int) throws(StreamError) -> Append {
-        let batch = RecordBatch.bytes(of: records)
-        guard batch.count <= RecordBatch.bytesMax else { throw .batchTooLarge(bytes: batch.count) }
-        var append = Append(batch, to: PartitionName(name, partition))
-        append.stream = number
-        return append
+    /// Stores all batches or none, and returns their first offsets.
+    private func appendTogether(_ batches: [(key: PartitionAddress, value: [RawRecord])], to topic: Topic) async throws
+        -> [Int]
+    {
+        do {
+            let appends = try batches.map { Append(batch: try topic.batch(of: $0.value)) }
+            return try await streams.append(appends, to: batches.map(\.key), inOneUpdate: true).map {
+                try $0.get().offset
+            }
+        } catch is PartitionRouter.SeveralShards {
+            return try await streams.withTransaction { try await $0.write(batches) }
+        }
     }
 
     /// Returns the partition of a key. It is the partition that Kafka's Java client chooses, by MurmurHash2.
-    public func partition(for key: String) -> Int {
+    public func partition(for key: String) -> Int { Self.partition(for: key, among: partitionCount) }
+
+    private static func partition(for key: String, among count: Int) -> Int {
         // Java has no unsigned numbers, so Kafka clears the highest bit.
-        Int(murmurHash2(Array(key.utf8)) & 0x7FFF_FFFF) % partitionCount
+        Int(murmurHash2(Array(key.utf8)) & 0x7FFF_FFFF) % count
     }
 
     // MARK: - Reading
 
-    /// Returns the records from a start on, and then each new record. The sequence never ends by itself.
+    /// Returns the committed records from a start on, and then each new record. The sequence never ends by itself.
     ///
     /// The stream does not wait for a reader. A reader that falls behind the retention gets ``StreamEvent/missed(_:)``.
     ///
     /// - Parameters:
     ///   - start: The place at which to begin. It is fixed when this method returns.
-    ///   - partitions: The indices of the partitions to read; nil for all.
+    ///   - partitions: The indices of the partitions to read; nil for all, also those that are added later.
     /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/noSuchPartition(_:stream:)`` or ``StreamError/offsetOutOfRange(_:)``.
     public func records(from start: StreamStart = .earliest, partitions: [Int]? = nil) async throws -> Records<Value> {
-        if streams.isClient { try await log.follow(name) }
-        let offsets = try await resolve(start, in: partitions ?? Array(0..<partitionCount))
-        return Records(log: log, name: name, number: number, offsets: offsets)
+        let offsets = try await resolve(start, in: partitions)
+        return Records(streams: streams, topic: topic, offsets: offsets, takesNewPartitions: partitions == nil)
     }
 
     /// Returns the offsets that each partition keeps, by the partition's index.
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)``.
     public func offsets() async throws -> [Range<Int>] {
-        try await search(Array(0..<partitionCount), time: Self.noTime).map { $0.start..<$0.end }
+        try await streams.offsets(of: presentTopic().partitions).map { try $0.get().start..<$0.get().end }
     }
 
-    /// The time with which a search returns only the first and the next offset of each partition.
-    private static var noTime: Int { -1 }
-
-    private func search(_ partitions: [Int], time: Int) async throws -> [PartitionResult] {
-        let names = partitions.map { PartitionName(name, $0) }
-        let results = try await log.search(names, times: Array(repeating: time, count: names.count))
-        return try results.map { result in
-            guard result.stream == number else { throw StreamError.noSuchStream(name) }
-            return try result.checked()
+    /// Returns the first offset to read in each of some partitions, or in all partitions.
+    func resolve(_ start: StreamStart, in indices: [Int]?) async throws -> [Int: Int] {
+        let topic = try await presentTopic()
+        let partitions = indices?.map { topic[$0] } ?? topic.partitions
+        var offsets: [Int: Int] = [:]
+        for (partition, outcome) in zip(partitions, try await streams.offsets(of: partitions)) {
+            let kept = try outcome.get()
+            let offset: Int
+            switch start {
+            case .earliest: offset = kept.start
+            case .latest: offset = kept.stableEnd
+            case .offsets(let given): offset = given[partition.id.index] ?? kept.start
+            case .time(let timestamp):
+                // Records have whole milliseconds. The time is rounded up, so that no earlier record is read.
+                let time = max(0, (timestamp + .nanoseconds(999_999)).milliseconds)
+                offset =
+                    try await streams.firstRecord(of: partition, notBefore: time, isCommitted: true)?.offset
+                    ?? kept.stableEnd
+            }
+            if case .offsets = start, !(0...kept.end).contains(offset) { throw StreamError.offsetOutOfRange(offset) }
+            offsets[partition.id.index] = offset
         }
-    }
-
-    /// Returns the first offset to read in each of some partitions.
-    private func resolve(_ start: StreamStart, in partitions: [Int]) async throws -> [Int: Int] {
-        var time = Self.noTime
-        if case .time(let timestamp) = start {
-            // Records have whole milliseconds. The time is rounded up, so that no earlier record is read.
-            time = max(0, Int((timestamp + .nanoseconds(999_999)).nanoseconds / 1_000_000))
-        }
-        let results = try await search(partitions, time: time)
-        let offsets = try zip(partitions, results).map { partition, result in
-            let offset =
-                switch start {
-                case .earliest: result.start
-                case .latest, .time: result.offset < 0 ? result.end : result.offset
-                case .offsets(let offsets): offsets[partition] ?? result.start
-                }
-            guard (0...result.end).contains(offset) else { throw StreamError.offsetOutOfRange(offset) }
-            return (partition, offset)
-        }
-        return Dictionary(offsets) { $1 }
+        return offsets
     }
 
     // MARK: - Settings and consumers
@@ -152,12 +171,33 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidRetention``.
     public func setRetention(_ retention: Retention) async throws {
-        try await log.setRetention(of: name, to: retention)
+
+        try retention.check()
+        try await streams.configure(presentTopic().name) { retention.apply(to: &$0) }
+    }
+
+    /// Changes settings by the names that Kafka's topics have, such as `max.compaction.lag.ms`. Nil restores a default.
+    ///
+    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidSetting(_:)``.
+    public func configure(_ settings: [String: String?]) async throws {
+        guard settings["min.insync.replicas"] == nil else {
+            throw StreamError.invalidSetting("Each write waits for all replicas. Leave out min.insync.replicas.")
+        }
+        try await streams.configure(presentTopic().name) { own in for (name, value) in settings { own[name] = value } }
+    }
+
+    /// Adds partitions until the stream has `count`. Most keys then get another partition, so their later records can overtake the earlier.
+    ///
+    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidPartitionCount(_:)``.
+    public func grow(toPartitions count: Int) async throws {
+        try await streams.grow(topic, to: count, isTrial: false)
+        _ = try await presentTopic()
     }
 
     /// Returns the offset of the next record of a consumer group, for each partition in which the group has committed a position.
     public func positions(of group: String) async throws -> [Int: Int] {
-        Dictionary(try await log.committed(by: group, in: [name]).map { ($0.partition.index, $0.offset) }) { $1 }
+        Dictionary(try await streams.committed(by: group, in: [name]).positions.map { ($0.partition.index, $0.offset) })
+        { $1 }
     }
 
     /// Calls an update of an actor exactly once for each record, in the order of each partition.
@@ -173,10 +213,27 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     public func addConsumer(
         _ consumer: String, from start: StreamStart = .earliest, calling callback: Callback<StreamDelivery>
     ) async throws {
-        let offsets = try await resolve(start, in: Array(0..<partitionCount))
-        try await log.addActor(consumer, to: name, callback, offsets: offsets.sorted(by: <).map(\.value))
+        try await streams.coordinator.addActor(
+            .init(stream: topic.number, name: consumer), to: name, callback, offsets: resolve(start, in: nil))
     }
 
     /// Removes the consumer of ``addConsumer(_:from:calling:)`` with its positions, if there is one. Up to 256 further calls may arrive.
-    public func removeConsumer(_ consumer: String) async throws { try await log.removeActor(consumer, from: name) }
+    public func removeConsumer(_ consumer: String) async throws {
+        try await streams.coordinator.removeActor(.init(stream: presentTopic().number, name: consumer))
+    }
+}
+
+/// The latest copy of one stream's topic.
+private final class KnownTopic: Sendable {
+    private let topic: Mutex<Topic>
+
+    init(_ topic: Topic) { self.topic = Mutex(topic) }
+
+    /// Takes a later copy of the same stream, and returns the latest copy.
+    func note(_ copy: Topic?) -> Topic {
+        topic.withLock { known in
+            if let copy, copy.number == known.number, copy.revision > known.revision { known = copy }
+            return known
+        }
+    }
 }

@@ -13,7 +13,7 @@ public struct Retention: Codable, Sendable, Hashable {
     /// Kafka's `cleanup.policy`; nil for `delete`.
     package var cleanupPolicy: String?
 
-    /// The limits that apply. A compacted topic keeps the last value of each key for ever, and keeping all values does that too.
+    /// The limits that apply.  A topic that is only compacted has none.
     var inEffect: Retention { cleanupPolicy == "compact" ? Retention() : self }
 
     /// Creates a retention. Without arguments, it keeps all records.
@@ -25,6 +25,13 @@ public struct Retention: Codable, Sendable, Hashable {
 
     /// Seven days and no other limit, as in Kafka.
     public static let standard = Retention(age: .seconds(7 * 86_400))
+
+    /// Keeps the last record of each key for ever, and removes the earlier records in the background.
+    public static var compacted: Retention {
+        var retention = Retention()
+        retention.cleanupPolicy = "compact"
+        return retention
+    }
 
     /// Throws unless each limit is positive.
     func check() throws(StreamError) {

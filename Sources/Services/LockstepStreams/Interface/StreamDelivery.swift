@@ -27,14 +27,7 @@ public struct StreamDelivery: Codable, Sendable {
         }
     }
 
-    /// The bytes of the key, the value and the headers.
-    var byteCount: Int {
-        guard case .record(let record, _) = content else { return 0 }
-        let keyBytes = record.key?.count ?? 0
-        let valueBytes = record.value?.count ?? 0
-        let headerBytes = record.headers.reduce(0) { $0 + $1.name.utf8.count + ($1.value?.count ?? 0) }
-        return keyBytes + valueBytes + headerBytes
-    }
+    var byteCount: Int { if case .record(let record, _) = content { record.byteCount } else { 0 } }
 
     /// Returns the event, with the value as a type. A value of another type gives a gap.
     public func event<Value: Codable & Sendable>(as type: Value.Type = Value.self) -> StreamEvent<Value> {
@@ -48,7 +41,8 @@ public struct StreamDelivery: Codable, Sendable {
             return .record(
                 Record(
                     id: RecordID(partition: partition, offset: record.offset), time: time,
-                    key: record.key.map { String(decoding: $0, as: UTF8.self) }, value: value, headers: record.headers))
+                    key: record.key.map { String(decoding: $0, as: UTF8.self) }, value: value,
+                    isTombstone: record.value == nil, headers: record.headers))
         }
     }
 }

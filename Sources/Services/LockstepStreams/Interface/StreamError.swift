@@ -8,13 +8,13 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case noSuchPartition(Int, stream: String)
     /// The name is not valid for a stream.
     case invalidName(String)
-    /// The number of partitions is not between 1 and 1,024.
+    /// The number of partitions is not between 1 and 1,024, or would not rise.
     case invalidPartitionCount(Int)
     /// A limit of a retention is not positive.
     case invalidRetention
     /// The partition has not reached this offset, or no longer keeps it.
     case offsetOutOfRange(Int)
-    /// The records of one call take more than 16 MiB in one partition.
+    /// The records of one call take more than 16 MiB in one partition, or more than the topic's `max.message.bytes`.
     case batchTooLarge(bytes: Int)
     /// A batch of a Kafka client is damaged, for the given reason.
     case corruptBatch(String)
@@ -44,6 +44,22 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case noteTooLong
     /// There are as many of the named things as there can be.
     case limitReached(String, limit: Int)
+    /// A setting of a topic is unknown or has a bad value, as the sentence says.
+    case invalidSetting(String)
+    /// A record cannot be decoded, or its topic does not allow it, for the given reason.
+    case invalidRecord(String)
+    /// The time of a record is further from the present than its topic allows.
+    case invalidTimestamp(Int)
+    /// A later member has the `group.instance.id` of this member.
+    case fencedInstance
+    /// A later producer has the transactional ID, or the transaction was aborted by its timeout or by a restore.
+    case fencedProducer
+    /// The transactional ID is unknown, or has another producer.
+    case unknownProducer
+    /// The request does not fit the state of its transaction, for the given reason.
+    case invalidTransaction(String)
+    /// The timeout of a transaction is not between a millisecond and 15 minutes.
+    case invalidTransactionTimeout
 
     /// The cause and the fix, in sentences.
     public var description: String {
@@ -55,13 +71,14 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
             "The stream \"\(stream)\" has no partition \(index). Its partitions count from 0."
         case .invalidName(let name):
             "\"\(name.prefix(300))\" is no name for a stream. Use 1 to 249 ASCII letters, digits, dots, underscores and hyphens."
-        case .invalidPartitionCount(let count): "A stream cannot have \(count) partitions. Choose 1 to 1,024."
+        case .invalidPartitionCount(let count):
+            "A stream cannot have \(count) partitions. Choose 1 to 1,024, and more than the stream has."
         case .invalidRetention: "A limit of the retention is not positive. Leave it out to keep all records."
         case .offsetOutOfRange(let offset):
             "The partition does not have the offset \(offset). Read from its earliest or its latest offset."
         case .batchTooLarge(let bytes):
-            "The batch has \(bytes) bytes; the limit is \(RecordBatch.bytesMax). Send fewer or smaller records."
-        case .corruptBatch(let reason): "The batch was not stored, because \(reason)."
+            "The batch has \(bytes) bytes, which is above the topic's max.message.bytes. Send fewer or smaller records."
+        case .corruptBatch(let reason), .invalidRecord(let reason): "The batch was not stored, because \(reason)."
         case .outOfOrder(let sequence, let expected):
             "The batch has the sequence number \(sequence). Send the batch with \(expected) first."
         case .staleEpoch: "The producer has begun a later epoch. Send the records in that epoch."
@@ -75,6 +92,14 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .incompatibleMember:
             "The members of the consumer group have no assignment strategy in common. Give all members the strategy \"range\"."
         case .invalidSessionTimeout: "The session timeout must be between a second and an hour."
+        case .invalidSetting(let sentence): sentence
+        case .invalidTimestamp(let time): "The topic does not allow the timestamp \(time). Check the producer's clock."
+        case .fencedInstance: "Another consumer has this group.instance.id. Give each consumer an ID of its own."
+        case .fencedProducer:
+            "The transaction was aborted by its timeout, a restore or a later producer. Begin it again."
+        case .unknownProducer: "The transactional ID does not have this producer. Initialize the producer again."
+        case .invalidTransaction(let reason): "The transaction cannot go on, because \(reason). Abort it."
+        case .invalidTransactionTimeout: "The timeout of a transaction must be between a millisecond and 15 minutes."
         case .noteTooLong: "The metadata of a position may have at most 4,096 bytes."
         case .limitReached(let things, let limit):
             "The limit of \(limit) \(things) is reached. Remove some, or use further streams under another name."

@@ -1,6 +1,6 @@
-import Lockstep
+import LockstepShards
 
-/// A set of streams with their consumer groups. One replicated group keeps them all.
+/// A set of streams with their consumer groups and transactions.
 ///
 /// ```swift
 /// let streams = try await node.streams()
@@ -13,8 +13,20 @@ public struct Streams: Sendable {
     /// The name of the streams that `lockstep store --kafka-port` serves.
     public static let defaultName = "streams"
 
-    package let log: StreamLog.Handle
-    let isClient: Bool
+    package let name: String
+    /// The number of members that keep each shard; nil for all members, and in a client.
+    package let replicaCount: Int?
+    package let arrivals: Arrivals
+    let router: PartitionRouter
+    let marked = MarkedTransactions()
+    var coordinator: StreamCoordinator.Handle { router.coordinator }
+
+    init(_ name: String, _ router: PartitionRouter, replicaCount: Int?) {
+        self.name = name
+        self.router = router
+        self.replicaCount = replicaCount
+        arrivals = Arrivals(router)
+    }
 
     /// Returns a stream, and creates it first if it does not exist.
     ///
@@ -30,62 +42,32 @@ public struct Streams: Sendable {
     )
         async throws -> RecordStream<Value>
     {
-        RecordStream(try await open(name, partitions: partitions, retention: retention), in: self)
-    }
-
-    package func open(_ name: String, partitions: Int, retention: Retention) async throws -> StreamDescription {
-        while true {
-            if let present = try await log.describe([name]).first { return present }
-            do {
-                return try await log.create(name, partitionCount: partitions, retention, isTrial: false)
-            } catch StreamError.streamExists {
-                // Another caller was faster.
-            }
-        }
+        RecordStream(try await open(name, partitions: partitions, retention.settings), in: self)
     }
 
     /// Returns all streams, in the order of their names.
-    public func list() async throws -> [StreamDescription] { try await log.describe(nil) }
+    public func list() async throws -> [StreamDescription] {
+        try await allTopics().map {
+            StreamDescription(name: $0.name, partitionCount: $0.homes.count, retention: $0.settings.retention)
+        }
+    }
 
     /// Deletes a stream with its records, and with the positions of its consumers. Its readers get ``StreamError/noSuchStream(_:)``.
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)``.
-    public func delete(_ name: String) async throws { try await log.delete(name) }
+    public func delete(_ name: String) async throws {
+        _ = try await topic(name)
+        let topic = try await coordinator.delete(name)
+        await tellShards(of: topic) { shard, _ in try await shard.drop([topic.number]) }
+    }
 
     /// Deletes a consumer group with its positions.
     ///
     /// - Throws: ``StreamError/noSuchGroup(_:)`` or ``StreamError/groupInUse(_:)``.
-    public func deleteGroup(_ name: String) async throws { try await log.deleteGroup(name) }
-}
+    public func deleteGroup(_ name: String) async throws { try await coordinator.deleteGroup(name) }
 
-extension Node {
-    /// Hosts a set of streams, and returns it. Every member but witnesses calls this once, with the same arguments.
+    /// Changes the number of shards. The partitions then move in the background, while they serve.
     ///
-    /// - Parameters:
-    ///   - name: The name of the group. Sets with different names are independent, and can run on different pollers.
-    ///   - options: The options of the group. The default is durable, and needs a node with a data directory.
-    /// - Throws: The errors of hosting a group.
-    public func streams(
-        _ name: String = Streams.defaultName, options: GroupOptions = GroupOptions(durability: .everyMember)
-    ) async throws
-        -> Streams
-    {
-        var options = options
-        // At the memory limit, operators must still be able to free memory, and consumers to read.
-        options.allowedAtMemoryLimit.formUnion([
-            "delete", "discard", "setRetention", "removeRecords", "trim", "follow", "newProducer", "newMember", "join",
-            "sync", "heartbeat", "leave", "expireMembers", "commit", "deleteGroup", "removeActor",
-        ])
-        return Streams(
-            log: try await host(GroupID(name), options: options) { StreamLog(actorSystem: $0) }, isClient: false)
-    }
-}
-
-extension Client {
-    /// Returns a set of streams that the members of the cluster host.
-    ///
-    /// - Throws: `groupNotHosted` if no member hosts the streams in time.
-    public func streams(_ name: String = Streams.defaultName) async throws -> Streams {
-        Streams(log: try await group(StreamLog.self, GroupID(name)), isClient: true)
-    }
+    /// - Throws: The errors of resizing a sharded actor.
+    public func resize(toShards count: Int) async throws { try await router.shards.resize(to: count) }
 }

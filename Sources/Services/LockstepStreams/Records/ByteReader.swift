@@ -24,17 +24,11 @@ package struct ByteReader {
         _ = try take(MemoryLayout<Number>.size)
     }
 
-    /// Passes over a string whose value does not matter. `field` is its name in the specification, for readers of the code.
-    package mutating func skip(_ type: String.Type, _ field: StaticString) throws(Malformed) {
-        _ = try take(orNull: int16())
-    }
-
     private mutating func byte() throws(Malformed) -> UInt8 {
         guard let byte = rest.popFirst() else { throw Malformed() }
         return byte
     }
 
-    package mutating func bool() throws(Malformed) -> Bool { try byte() != 0 }
     package mutating func int8() throws(Malformed) -> Int { Int(Int8(bitPattern: try byte())) }
     package mutating func int16() throws(Malformed) -> Int { try int8() << 8 | Int(byte()) }
     package mutating func int32() throws(Malformed) -> Int { try int16() << 16 | int16() & 0xFFFF }
@@ -42,11 +36,16 @@ package struct ByteReader {
 
     /// Reads a number in zigzag encoding, with seven bits in each byte. A number of 64 bits takes at most ten bytes.
     mutating func varint() throws(Malformed) -> Int {
+        let bits = try unsignedVarint()
+        return Int(bits >> 1) ^ -Int(bits & 1)
+    }
+
+    package mutating func unsignedVarint() throws(Malformed) -> UInt {
         var bits: UInt = 0
         for shift in stride(from: 0, to: 70, by: 7) {
             let byte = try byte()
             bits |= UInt(byte & 127) << shift
-            if byte < 128 { return Int(bits >> 1) ^ -Int(bits & 1) }
+            if byte < 128 { return bits }
         }
         throw Malformed()
     }
@@ -62,23 +61,21 @@ package struct ByteReader {
     /// Reads bytes. Null is read as no bytes.
     package mutating func bytes() throws(Malformed) -> [UInt8] { Array(try take(orNull: int32()) ?? []) }
 
-    package mutating func optionalString() throws(Malformed) -> String? {
-        try take(orNull: int16()).map { String(decoding: $0, as: UTF8.self) }
+    /// Reads a string. Null is read as the empty string.
+    package mutating func string() throws(Malformed) -> String {
+        String(decoding: try take(orNull: int16()) ?? [], as: UTF8.self)
     }
 
-    /// Reads a string. Null is read as the empty string.
-    package mutating func string() throws(Malformed) -> String { try optionalString() ?? "" }
-
-    package mutating func optionalArray<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element]? {
-        let count = try int32()
-        guard count != -1 else { return nil }
+    /// Counts the elements of an array against the limit of all arrays.
+    package mutating func admit(elements count: Int) throws(Malformed) {
         guard count >= 0, count <= elementsLeft else { throw Malformed() }
         elementsLeft -= count
-        return try (0..<count).map { _ in try element(&self) }
     }
 
     /// Reads an array. Null is read as the empty array.
-    package mutating func array<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element] {
-        try optionalArray(element) ?? []
+    mutating func array<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element] {
+        let count = try max(0, int32())
+        try admit(elements: count)
+        return try (0..<count).map { _ in try element(&self) }
     }
 }

@@ -5,7 +5,6 @@ package struct ByteWriter {
 
     package init() {}
 
-    package mutating func bool(_ value: Bool) { written.append(value ? 1 : 0) }
     package mutating func int8(_ number: Int) { written.append(UInt8(truncatingIfNeeded: number)) }
     package mutating func int16(_ number: Int) { integer(number, byteCount: 2) }
     package mutating func int32(_ number: Int) { integer(number, byteCount: 4) }
@@ -15,8 +14,10 @@ package struct ByteWriter {
         for index in (0..<byteCount).reversed() { int8(number >> (8 * index)) }
     }
 
-    mutating func varint(_ number: Int) {
-        var bits = UInt(bitPattern: number << 1 ^ number >> 63)
+    mutating func varint(_ number: Int) { unsignedVarint(UInt(bitPattern: number << 1 ^ number >> 63)) }
+
+    package mutating func unsignedVarint(_ number: UInt) {
+        var bits = number
         while bits >= 128 {
             written.append(UInt8(bits & 127) | 128)
             bits >>= 7

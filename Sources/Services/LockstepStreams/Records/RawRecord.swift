@@ -11,3 +11,16 @@ struct RawRecord: Codable, Sendable {
     let value: [UInt8]?
     let headers: [RecordHeader]
 }
+
+extension RawRecord {
+    /// Creates a record with the present time.
+    init(key: String?, value: [UInt8]?, headers: [RecordHeader] = []) {
+        self.init(time: Timestamp.present.milliseconds, key: key.map { Array($0.utf8) }, value: value, headers: headers)
+    }
+
+    /// The bytes of the key, the value and the headers.
+    var byteCount: Int {
+        let headerBytes = headers.reduce(0) { $0 + $1.name.utf8.count + ($1.value?.count ?? 0) }
+        return (key?.count ?? 0) + (value?.count ?? 0) + headerBytes
+    }
+}

@@ -20,31 +20,41 @@ package struct RecordBatch {
         static let batchLength = 8..<12
         /// The CRC-32C of all bytes after this field. So the base offset can change without a new checksum.
         static let crc = 17..<21
+        static let attributes = 21..<23
         static let maxTimestamp = 35..<43
+        static let recordsCount = 57..<61
     }
 
     /// The bits of the field `attributes`.
     private enum Attribute {
         static let compression = 0b111
+        static let isLogAppendTime = 1 << 3
         static let isTransactional = 1 << 4
         static let isControlBatch = 1 << 5
     }
 
-    private enum Compression: Int { case none, gzip, snappy, lz4, zstd }
+    /// A record whose bytes are still those of its batch.
+    struct Entry {
+        let offset: Int
+        let timestamp: Int
+        /// The whole record, without its length.
+        let bytes: ArraySlice<UInt8>
+        /// A reader of the key, the value and the headers.
+        var fields: ByteReader
+    }
 
     /// The most bytes of a batch. A batch is stored in one update and fetched as a whole, so it delays other calls of its group.
     package static let bytesMax = 16 << 20
-    /// The most records for each byte of a compressed batch, whose records are not checked. Without this bound, a few bytes could
-    /// use up billions of offsets.
-    private static let recordsPerByteMax = 64
     /// The version of the format.
     private static let magic = 2
     /// The bytes before the first record.
     private static let headerBytes = 61
 
-    /// The offset of the first record.
+    /// The first offset. The compaction changes neither this offset nor ``endOffset``.
     let baseOffset: Int
-    /// The number of records, at least 1.
+    /// The offset after the last record.
+    let endOffset: Int
+    /// The number of records, which the compaction may have lowered to 0.
     let recordCount: Int
     /// The greatest timestamp of a record.
     let maxTimestamp: Int
@@ -54,16 +64,16 @@ package struct RecordBatch {
     private let attributes: Int
     private let baseTimestamp: Int
     /// The whole batch, with its header.
-    private let bytes: ArraySlice<UInt8>
+    let bytes: [UInt8]
 
-    /// Reads the header of the next batch of a reader, and moves the reader past that batch.
-    init(from reader: inout ByteReader) throws(StreamError) {
-        let start = reader.rest
+    /// Reads the header of bytes that are exactly one batch.
+    package init(_ bytes: [UInt8]) throws(StreamError) {
+        self.bytes = bytes
         do {
-            baseOffset = try reader.int64()
-            let batchLength = try reader.int32()
-            var header = ByteReader(try reader.take(batchLength))
-            bytes = start.dropLast(reader.rest.count)
+            var header = ByteReader(bytes[...])
+            baseOffset = try header.int64()
+            let batchLength = try header.int32()
+            guard batchLength == header.rest.count else { throw ByteReader.Malformed() }
             try header.skip(Int32.self, "partitionLeaderEpoch")
             let magic = try header.int8()
             guard magic == Self.magic else { throw ByteReader.Malformed() }
@@ -76,77 +86,76 @@ package struct RecordBatch {
                 producerID: try header.int64(), producerEpoch: try header.int16(), baseSequence: try header.int32())
             producer = identity.producerID < 0 ? nil : identity
             recordCount = try header.int32()
-            guard recordCount > 0, recordCount == lastOffsetDelta + 1 else { throw ByteReader.Malformed() }
+            endOffset = baseOffset &+ lastOffsetDelta &+ 1
+            guard recordCount >= 0, recordCount <= lastOffsetDelta + 1 else { throw ByteReader.Malformed() }
         } catch {
-            throw .corruptBatch("its header is not that of version 2")
+            throw .corruptBatch("its header is not that of one batch of version 2")
         }
     }
 
-    /// Reads the header of bytes that are exactly one batch.
-    package init(_ bytes: [UInt8]) throws(StreamError) {
-        guard bytes.count <= Self.bytesMax else { throw .batchTooLarge(bytes: bytes.count) }
-        var reader = ByteReader(bytes[...])
-        try self.init(from: &reader)
-        guard reader.rest.isEmpty else { throw .corruptBatch("further bytes follow it") }
-    }
+    package var isCompressed: Bool { codec != .uncompressed }
+    var isTransactional: Bool { attributes & Attribute.isTransactional != 0 }
+    /// True if the batch ends a transaction.
+    var isMarker: Bool { attributes & Attribute.isControlBatch != 0 }
+    /// The time that the node has given to all records; nil if they have their producer's times.
+    var logAppendTime: Int? { attributes & Attribute.isLogAppendTime != 0 ? maxTimestamp : nil }
 
-    /// The offset after the last record.
-    var endOffset: Int { baseOffset &+ recordCount }
-
-    var isCompressed: Bool { attributes & Attribute.compression != Compression.none.rawValue }
-
-    /// True if the batch belongs to a transaction, or ends one.
-    package var isTransactional: Bool { attributes & (Attribute.isTransactional | Attribute.isControlBatch) != 0 }
+    private var codec: Codec? { Codec(rawValue: attributes & Attribute.compression) }
 
     // MARK: - Checking
 
-    /// Returns the bytes to store. Throws unless the checksum is right, and the records are those that the header announces.
-    /// Compressed records are not checked.
-    package func checked() throws(StreamError) -> [UInt8] {
+    /// Returns the batch to store. Throws unless the records are those that the header announces, and the topic's settings allow them.
+    func admitted(by settings: TopicSettings, at now: Int) throws(StreamError) -> RecordBatch {
+        try settings.check(batchBytes: bytes.count)
         guard Self.crc(of: bytes) == crc else { throw .corruptBatch("its checksum is wrong") }
-        guard Compression(rawValue: attributes & Attribute.compression) != nil else {
-            throw .corruptBatch("its compression is unknown")
+        guard !isMarker, logAppendTime == nil else { throw .invalidRecord("its attributes are those of a broker") }
+        guard recordCount > 0, recordCount == endOffset &- baseOffset else {
+            throw .invalidRecord("its offsets have gaps")
         }
-        guard recordCount <= Self.recordsPerByteMax * bytes.count else {
-            throw .corruptBatch("it is too short for its number of records")
+        let records = try decodedRecords()
+        let times = try check(records, needKeys: settings.isCompacted)
+        try settings.check(times, at: now)
+
+        let wantedCodec = settings.codec == codec ? nil : settings.codec
+        // Some clients leave the greatest timestamp to the broker.
+        guard wantedCodec != nil || settings.usesLogAppendTime || times.upperBound != maxTimestamp else { return self }
+        var result = bytes
+        var attributes = attributes
+        if let wantedCodec {
+            result = try bytes[..<Self.headerBytes] + wantedCodec.compress(records)
+            attributes = attributes & ~Attribute.compression | wantedCodec.rawValue
+            try settings.check(batchBytes: result.count)
         }
-        let actualMaxTimestamp = isCompressed ? max(baseTimestamp, maxTimestamp) : try checkRecords()
-        var result = Array(bytes)
-        // Some clients leave this field to the broker.
-        if actualMaxTimestamp != maxTimestamp {
-            result.overwrite(Field.maxTimestamp, with: actualMaxTimestamp)
-            result.overwrite(Field.crc, with: Self.crc(of: result[...]))
-        }
-        return result
+        if settings.usesLogAppendTime { attributes |= Attribute.isLogAppendTime }
+        result.overwrite(Field.attributes, with: attributes)
+        result.overwrite(Field.maxTimestamp, with: settings.usesLogAppendTime ? now : times.upperBound)
+        return try RecordBatch(Self.sealed(result))
     }
 
-    /// Parses each record without copying it, and returns the greatest timestamp.
-    private func checkRecords() throws(StreamError) -> Int {
+    /// Parses each record without copying it, and returns the range of the timestamps.
+    private func check(_ records: ArraySlice<UInt8>, needKeys: Bool) throws(StreamError) -> ClosedRange<Int> {
+        var least = Int.max
         var greatest = Int.min
-        var bytePosition = 0
-        do {
-            try visitRecords(from: baseOffset, at: &bytePosition) { _, timestamp, fields in
-                greatest = max(greatest, timestamp)
-                _ = try fields.varintBytes()  // key
-                _ = try fields.varintBytes()  // value
-                let headersCount = try fields.varint()
-                guard headersCount >= 0 else { throw ByteReader.Malformed() }
-                for _ in 0..<headersCount {
-                    let headerKey = try fields.varintBytes()
-                    guard headerKey != nil else { throw ByteReader.Malformed() }
-                    _ = try fields.varintBytes()  // headerValue
-                }
-                guard fields.rest.isEmpty else { throw ByteReader.Malformed() }
-                return true
+        try forEachEntry(in: records) { entry in
+            least = min(least, entry.timestamp)
+            greatest = max(greatest, entry.timestamp)
+            let key = try entry.fields.varintBytes()
+            if needKeys, key == nil { throw StreamError.invalidRecord("each record of a compacted topic needs a key") }
+            _ = try entry.fields.varintBytes()  // value
+            let headersCount = try entry.fields.varint()
+            guard headersCount >= 0 else { throw ByteReader.Malformed() }
+            for _ in 0..<headersCount {
+                let headerKey = try entry.fields.varintBytes()
+                guard headerKey != nil else { throw ByteReader.Malformed() }
+                _ = try entry.fields.varintBytes()  // headerValue
             }
-        } catch {
-            throw .corruptBatch("its records do not match its header")
+            guard entry.fields.rest.isEmpty else { throw ByteReader.Malformed() }
         }
-        return greatest
+        return least...greatest
     }
 
     /// Returns the value that the field `crc` of a batch must have, as a signed number.
-    private static func crc(of batch: ArraySlice<UInt8>) -> Int {
+    private static func crc(of batch: [UInt8]) -> Int {
         batch.dropFirst(Field.crc.upperBound).withUnsafeBytes {
             Int(Int32(bitPattern: lockstep_crc32c(0, $0.baseAddress, $0.count)))
         }
@@ -154,89 +163,115 @@ package struct RecordBatch {
 
     // MARK: - Reading
 
-    /// Calls `body` for each record from an offset on, until `body` returns false. Throws for a compressed batch.
-    ///
-    /// - Parameters:
-    ///   - bytePosition: The position of the record at `offset`, counted from the first record, or 0 if that is not known.
-    ///     Afterwards it is the position of the next record, or 0 after the last record.
-    ///   - body: Gets the record's offset, its timestamp, and a reader of its key, its value and its headers.
-    private func visitRecords(
-        from offset: Int, at bytePosition: inout Int,
-        _ body: (_ offset: Int, _ timestamp: Int, _ fields: inout ByteReader) throws -> Bool
-    ) throws {
-        guard !isCompressed else { throw ByteReader.Malformed() }
-        let records = bytes.dropFirst(Self.headerBytes)
-        let firstWanted = min(max(0, offset &- baseOffset), recordCount)
-        let firstParsed = bytePosition == 0 ? 0 : firstWanted
-        var reader = ByteReader(records.dropFirst(bytePosition))
-        defer { bytePosition = reader.rest.isEmpty ? 0 : records.count - reader.rest.count }
-        for index in firstParsed..<recordCount {
-            let length = try reader.varint()
-            var fields = ByteReader(try reader.take(length))
-            guard index >= firstWanted else { continue }
-            try fields.skip(Int8.self, "attributes")
-            let timestampDelta = try fields.varint()
-            let offsetDelta = try fields.varint()
-            guard offsetDelta == index else { throw ByteReader.Malformed() }
-            guard try body(baseOffset &+ offsetDelta, baseTimestamp &+ timestampDelta, &fields) else { return }
-        }
-        guard reader.rest.isEmpty else { throw ByteReader.Malformed() }
+    private func decodedRecords() throws(StreamError) -> ArraySlice<UInt8> {
+        guard let codec else { throw .invalidRecord("its compression is unknown") }
+        return try codec.decompress(bytes[Self.headerBytes...])
     }
 
-    /// Returns the offset and the timestamp of the batch as a whole, for a search that does not parse the records.
-    func start(from offset: Int) -> (offset: Int, time: Int) { (max(offset, baseOffset), baseTimestamp) }
-
-    /// Returns the first record from an offset on whose timestamp is not before `time`. A compressed batch counts as one record.
-    func firstRecord(from offset: Int, notBefore time: Int) -> (offset: Int, time: Int)? {
-        guard maxTimestamp >= time else { return nil }
-        guard !isCompressed else { return start(from: offset) }
-        var found: (offset: Int, time: Int)?
-        var bytePosition = 0
-        // The records of a batch without compression were checked before the batch was stored, so parsing them cannot fail.
-        try? visitRecords(from: offset, at: &bytePosition) { recordOffset, timestamp, _ in
-            if timestamp >= time { found = (recordOffset, timestamp) }
-            return found == nil
-        }
-        return found
+    /// Calls `body` for each record. Only a batch that version 0.1.0 has stored unchecked can fail.
+    func forEachEntry(_ body: (inout Entry) throws -> Void) throws(StreamError) {
+        try forEachEntry(in: decodedRecords(), body)
     }
 
-    /// Returns the records from an offset on, or a gap if the records are compressed.
-    func deliveries(from offset: Int, of partition: Int) -> [StreamDelivery] {
-        var bytePosition = 0
-        return deliveries(from: offset, at: &bytePosition, limit: .max, of: partition)
-    }
-
-    /// Returns up to `limit` records from an offset on, or a gap if the records are compressed.
-    ///
-    /// - Parameter bytePosition: 0, or the value that the last call has left. With that value, earlier records are not parsed again.
-    func deliveries(from offset: Int, at bytePosition: inout Int, limit: Int, of partition: Int) -> [StreamDelivery] {
-        var records: [RawRecord] = []
+    private func forEachEntry(in records: ArraySlice<UInt8>, _ body: (inout Entry) throws -> Void) throws(StreamError) {
         do {
-            try visitRecords(from: offset, at: &bytePosition) { recordOffset, timestamp, fields in
-                let key = try fields.varintBytes().map(Array.init)
-                let value = try fields.varintBytes().map(Array.init)
-                let headersCount = try fields.varint()
+            var reader = ByteReader(records)
+            var lastDelta = -1
+            for _ in 0..<recordCount {
+                let record = try reader.take(reader.varint())
+                var fields = ByteReader(record)
+                _ = try fields.int8()  // attributes
+                let timestampDelta = try fields.varint()
+                let offsetDelta = try fields.varint()
+                guard offsetDelta > lastDelta, offsetDelta < endOffset &- baseOffset else {
+                    throw ByteReader.Malformed()
+                }
+                lastDelta = offsetDelta
+                var entry = Entry(
+                    offset: baseOffset &+ offsetDelta, timestamp: logAppendTime ?? baseTimestamp &+ timestampDelta,
+                    bytes: record, fields: fields)
+                try body(&entry)
+            }
+            guard reader.rest.isEmpty else { throw ByteReader.Malformed() }
+        } catch {
+            throw error as? StreamError ?? .invalidRecord("its records do not match its header")
+        }
+    }
+
+    /// Returns the records from an offset on, or a gap if they cannot be decoded.
+    func deliveries(from offset: Int, of partition: Int) -> [StreamDelivery] {
+        var deliveries: [StreamDelivery] = []
+        do {
+            try forEachEntry { entry in
+                guard entry.offset >= offset else { return }
+                let key = try entry.fields.varintBytes().map(Array.init)
+                let value = try entry.fields.varintBytes().map(Array.init)
+                let headersCount = try entry.fields.varint()
                 var headers: [RecordHeader] = []
                 while headers.count < headersCount {
-                    let headerKey = String(decoding: try fields.varintBytes() ?? [], as: UTF8.self)
-                    let headerValue = try fields.varintBytes().map(Array.init)
-                    headers.append(RecordHeader(headerKey, value: headerValue))
+                    let headerKey = String(decoding: try entry.fields.varintBytes() ?? [], as: UTF8.self)
+                    headers.append(RecordHeader(headerKey, value: try entry.fields.varintBytes().map(Array.init)))
                 }
-                records.append(
-                    RawRecord(offset: recordOffset, time: timestamp, key: key, value: value, headers: headers))
-                return records.count < limit
+                let record = RawRecord(
+                    offset: entry.offset, time: entry.timestamp, key: key, value: value, headers: headers)
+                deliveries.append(StreamDelivery(.record(record, partition: partition)))
             }
         } catch {
-            bytePosition = 0
-            let gap = Gap(
-                partition: partition, offsets: min(offset, endOffset)..<endOffset,
-                reason: isCompressed ? .compressed : .undecodable)
-            return [StreamDelivery(.gap(gap))]
+            return [
+                StreamDelivery(
+                    .gap(Gap(partition: partition, offsets: min(offset, endOffset)..<endOffset, reason: .undecodable)))
+            ]
         }
-        return records.map { StreamDelivery(.record($0, partition: partition)) }
+        return deliveries
     }
 
     // MARK: - Writing
+
+    /// Returns the batch with only some of its records, at their offsets and in its compression.
+    func filter(_ isKept: (inout Entry) throws -> Bool) throws(StreamError) -> RecordBatch {
+        var kept = ByteWriter()
+        var count = 0
+        var greatest = -1
+        try forEachEntry { entry in
+            guard try isKept(&entry) else { return }
+            kept.varint(entry.bytes.count)
+            kept.written += entry.bytes
+            count += 1
+            greatest = max(greatest, entry.timestamp)
+        }
+        guard count < recordCount else { return self }
+        var result = Array(bytes[..<Self.headerBytes])
+        if count > 0, let codec {
+            result += try codec.compress(kept.written[...])
+        } else {
+            result.overwrite(Field.attributes, with: attributes & ~Attribute.compression)
+        }
+        result.overwrite(Field.recordsCount, with: count)
+        result.overwrite(Field.maxTimestamp, with: greatest)
+        return try RecordBatch(Self.sealed(result))
+    }
+
+    /// Gives a batch its length and its checksum.
+    private static func sealed(_ batch: consuming [UInt8]) -> [UInt8] {
+        var batch = batch
+        batch.overwrite(Field.batchLength, with: batch.count - Field.batchLength.upperBound)
+        batch.overwrite(Field.crc, with: crc(of: batch))
+        return batch
+    }
+
+    /// Returns the control batch that ends a transaction.
+    static func marker(of producer: ProducerEpoch, isCommit: Bool, at time: Int) -> [UInt8] {
+        var key = ByteWriter()
+        key.int16(0)  // version
+        key.int16(isCommit ? 1 : 0)  // type
+        var value = ByteWriter()
+        value.int16(0)  // version
+        value.int32(0)  // coordinatorEpoch
+        var batch = bytes(
+            of: [RawRecord(time: time, key: key.written, value: value.written, headers: [])], inTransactionOf: producer)
+        batch.overwrite(Field.attributes, with: Attribute.isTransactional | Attribute.isControlBatch)
+        return sealed(batch)
+    }
 
     /// Returns a batch of one value.
     package static func bytes(ofValue value: [UInt8]) -> [UInt8] {
@@ -244,7 +279,8 @@ package struct RecordBatch {
     }
 
     /// Returns a batch of some records, which all get the time of the first record.
-    static func bytes(of records: some Collection<RawRecord>) -> [UInt8] {
+    static func bytes(of records: some Collection<RawRecord>, inTransactionOf producer: ProducerEpoch? = nil) -> [UInt8]
+    {
         let timestamp = records.first?.time ?? 0
         var batch = ByteWriter()
         // A batch of one small record then needs one allocation.
@@ -254,12 +290,12 @@ package struct RecordBatch {
         batch.int32(0)  // partitionLeaderEpoch
         batch.int8(magic)
         batch.int32(0)  // crc, which is set below
-        batch.int16(0)  // attributes
+        batch.int16(producer == nil ? 0 : Attribute.isTransactional)  // attributes
         batch.int32(records.count - 1)  // lastOffsetDelta
         batch.int64(timestamp)  // baseTimestamp
         batch.int64(timestamp)  // maxTimestamp
-        batch.int64(-1)  // producerId
-        batch.int16(-1)  // producerEpoch
+        batch.int64(producer?.id ?? -1)  // producerId
+        batch.int16(producer?.epoch ?? -1)  // producerEpoch
         batch.int32(-1)  // baseSequence
         batch.int32(records.count)  // recordsCount
 
@@ -278,8 +314,6 @@ package struct RecordBatch {
             }
             batch.varintBytes(fields.written)
         }
-        batch.written.overwrite(Field.batchLength, with: batch.written.count - Field.batchLength.upperBound)
-        batch.written.overwrite(Field.crc, with: crc(of: batch.written[...]))
-        return batch.written
+        return sealed(batch.written)
     }
 }

@@ -1,0 +1,63 @@
+struct DescribeLogDirsRequest: Message {
+    struct Topic: Message {
+        var topic = ""
+        var partitions: [Int] = []
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.string(&topic)
+            try fields.int32s(&partitions)
+        }
+    }
+
+    var topics: [Topic]?
+
+    mutating func code(_ fields: inout Fields) throws {
+        try fields.array(&topics)
+    }
+}
+
+struct DescribeLogDirsResponse: Message {
+    struct Directory: Message {
+        var errorCode = ErrorCode.none
+        var logDir = ""
+        var topics: [Topic] = []
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.errorCode(&errorCode)
+            try fields.string(&logDir)
+            try fields.array(&topics)
+        }
+    }
+
+    struct Topic: Message {
+        var name = ""
+        var partitions: [Partition] = []
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.string(&name)
+            try fields.array(&partitions)
+        }
+    }
+
+    struct Partition: Message {
+        var partitionIndex = 0
+        var partitionSize = 0
+        var offsetLag = 0
+        var isFutureKey = false
+
+        mutating func code(_ fields: inout Fields) throws {
+            try fields.int32(&partitionIndex)
+            try fields.int64(&partitionSize)
+            try fields.int64(&offsetLag)
+            try fields.bool(&isFutureKey)
+        }
+    }
+
+    var throttleTimeMs = 0
+    var results: [Directory] = []
+
+    mutating func code(_ fields: inout Fields) throws {
+        try fields.int32(&throttleTimeMs)
+        try fields.array(&results)
+    }
+}

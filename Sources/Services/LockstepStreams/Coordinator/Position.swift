@@ -1,0 +1,48 @@
+import Lockstep
+
+/// The offset of the next record that a consumer group reads, with a note of the consumer.
+@Wire
+package struct Position: Codable, Sendable {
+    package let partition: PartitionName
+    package let offset: Int
+    package let note: String
+    /// The coordinator's stamp of the commit. A transaction does not replace a position that is later than its own.
+    var stamp: Int?
+
+    package init(_ partition: PartitionName, offset: Int, note: String = "") {
+        self.partition = partition
+        self.offset = offset
+        self.note = note
+    }
+}
+
+/// The key of a consumer group's ``Position`` in one partition. The positions of one stream and one group are neighbors.
+@Wire
+struct PositionKey: Codable, Sendable, Hashable, Comparable {
+    let stream: Int
+    let group: String
+    let partition: Int
+
+    init(_ id: PartitionID, _ group: String) {
+        stream = id.stream
+        self.group = group
+        partition = id.index
+    }
+
+    static func all(of group: String, in stream: Int) -> Range<Self> {
+        Self(PartitionID(stream: stream, index: 0), group)..<Self(PartitionID(stream: stream, index: .max), group)
+    }
+
+    static func first(in stream: Int) -> Self { Self(PartitionID(stream: stream, index: 0), "") }
+
+    static func < (one: Self, other: Self) -> Bool {
+        (one.stream, one.group, one.partition) < (other.stream, other.group, other.partition)
+    }
+}
+
+/// A position with its group.
+@Wire
+struct GroupPosition: Codable, Sendable {
+    let key: PositionKey
+    let position: Position
+}

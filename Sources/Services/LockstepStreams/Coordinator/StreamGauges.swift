@@ -1,0 +1,67 @@
+import Lockstep
+import LockstepCollections
+import Synchronization
+
+/// Joins the state of the coordinator with the last surveys of the shards, for the metrics.
+struct StreamGauges {
+    let topics: ReplicatedSortedMap<String, Topic>
+    let groups: ReplicatedSortedMap<String, ConsumerGroup>
+    let positions: ReplicatedSortedMap<PositionKey, Position>
+    let actors: ReplicatedSortedMap<ActorConsumer.Key, ActorConsumer>
+    /// The stamps at which the unfinished transactions have begun.
+    let transactions: [Int]
+    let observations: NodeObservations
+
+    func tables() -> [NodeStatus.GaugeTable] {
+        var streamTable = NodeStatus.GaugeTable.streams
+        var groupTable = NodeStatus.GaugeTable.consumerGroups
+        var budget = LogLimits.gaugedEntriesMax
+        let surveyed = observations.partitions.withLock { $0 }
+        for (name, topic) in topics.prefix(NodeStatus.GaugeTable.rowsMax)
+        where budget > 0 && topic.homes.allSatisfy({ surveyed[$0] != nil }) {
+            let states = zip(topic.homes, topic.partitions).map { home, partition in
+                // A partition that has just moved is still in the survey of its former shard.
+                surveyed[home]?[partition.id] ?? surveyed.values.lazy.compactMap { $0[partition.id] }.first
+                    ?? Partition()
+            }
+            func sum(_ value: (Partition) -> Int) -> Double { states.reduce(0) { $0 + Double(value($1)) } }
+            let moving = topic.misplaced(among: observations.shardCount.load(ordering: .relaxed))
+            streamTable.add(
+                [name],
+                values: [
+                    Double(states.count), sum { $0.end - $0.start }, sum(\.byteCount), sum(\.end), Double(moving.count),
+                ])
+            budget -= states.count
+
+            // Each round takes the positions of one group, and goes on with the first position of the next group.
+            var next = positions[PositionKey.first(in: topic.number)...].first?.key
+            while let key = next, key.stream == topic.number, budget > 0 {
+                let committed = positions[PositionKey.all(of: key.group, in: topic.number)]
+                let offsets = Dictionary(committed.map { ($0.key.partition, $0.value.offset) }) { $1 }
+                groupTable.add(
+                    [key.group, name],
+                    values: [Double(groups[key.group]?.members.count ?? 0), Self.lag(at: offsets, in: states)])
+                next = positions[committed.endIndex...].first?.key
+                budget -= states.count
+            }
+            for (key, actor) in actors[ActorConsumer.Key(stream: topic.number, name: "")...].prefix(while: {
+                $0.key.stream == topic.number
+            }) {
+                groupTable.add(
+                    ["actor \(key.name)", name],
+                    values: [1, Self.lag(at: actor.offsets, in: states) + Double(actor.inFlight)])
+            }
+        }
+        var transactionTable = NodeStatus.GaugeTable.transactions
+        let age = transactions.min().map { max(0, Timestamp.present.milliseconds - $0 / 1000) } ?? 0
+        transactionTable.add([], values: [Double(transactions.count), Double(age) / 1000])
+        return [streamTable, groupTable, transactionTable]
+    }
+
+    /// Returns the number of kept offsets from some offsets on. A Kafka client can commit any number.
+    private static func lag(at offsets: [Int: Int], in partitions: [Partition]) -> Double {
+        partitions.enumerated().reduce(0) {
+            $0 + Double(max(0, $1.element.end - max(offsets[$1.offset, default: 0], $1.element.start)))
+        }
+    }
+}

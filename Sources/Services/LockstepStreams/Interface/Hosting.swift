@@ -1,0 +1,74 @@
+import LockstepShards
+import Synchronization
+
+extension Node {
+    /// Hosts a set of streams, and returns it. Every member but witnesses calls this once, with the same arguments.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the set. Its groups are `NAME.coordinator`, on every member, and the shards of `NAME.partitions`.
+    ///   - shards: The number of shards with which the set begins. ``Streams/resize(toShards:)`` changes it later.
+    ///   - replicas: The number of members that keep each shard; nil for all members.
+    ///   - options: The options of the groups. The default is durable, and needs a node with a data directory.
+    /// - Throws: The errors of hosting a sharded actor.
+    public func streams(
+        _ name: String = Streams.defaultName, shards: Int = 1, replicas: Int? = nil,
+        options: GroupOptions = GroupOptions(durability: .everyMember)
+    ) async throws -> Streams {
+        // At the limits of memory and disk, operators must still be able to free space, consumers to read, and transactions to end.
+        func allowing(_ methods: String) -> GroupOptions {
+            var options = options
+            options.ringBytes = options.ringBytes ?? Streams.ringBytes
+            options.allowedAtMemoryLimit.formUnion(methods.split(whereSeparator: \.isWhitespace).map(String.init))
+            return options
+        }
+        let observations = NodeObservations()
+        let coordinatorOptions = allowing(
+            """
+            abort addPositions apply commit configure delete deleteGroup deletePositions discard endMove expire forget initialize join leave
+            newMember newProducer removeActor removeIfIdle sync
+            """)
+        async let coordinator = host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
+            StreamCoordinator(actorSystem: $0, observations)
+        }
+        let sharded = try await host(
+            Streams.shardFamily(of: name), shards: shards,
+            placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone,
+            options: allowing("adopt clean discard drop follow receiveLast removeRecords trim write")
+        ) { StreamShard(actorSystem: $0) }
+        let streams = Streams(name, PartitionRouter(try await coordinator, sharded.shards), replicaCount: replicas)
+
+        // Only after it has hosted a group does the node know which groups were deleted.
+        let hasFormerGroup = begunDurableGroups.contains(name)
+        let former =
+            hasFormerGroup
+            ? try await host(GroupID(name), options: allowing("discard freeze removeRecords trim")) {
+                StreamLog(actorSystem: $0)
+            } : nil
+        observations.mayHaveFormerGroup.store(hasFormerGroup, ordering: .relaxed)
+        Task.detached {
+            await Maintenance(streams: streams, node: self, observations: observations, former: former).run()
+        }
+        return streams
+    }
+}
+
+extension Client {
+    /// Returns a set of streams that the members of the cluster host.
+    ///
+    /// - Throws: `groupNotHosted` if no member hosts the streams in time.
+    public func streams(_ name: String = Streams.defaultName) async throws -> Streams {
+        let coordinator = try await group(StreamCoordinator.self, Streams.coordinatorGroup(of: name))
+        return Streams(
+            name,
+            PartitionRouter(coordinator, try await shards(StreamShard.self, Streams.shardFamily(of: name)).shards),
+            replicaCount: nil)
+    }
+}
+
+extension Streams {
+    /// The default size of a group's rings, which hold several usual batches from each node.
+    fileprivate static let ringBytes = 1 << 19
+
+    fileprivate static func coordinatorGroup(of name: String) -> GroupID { GroupID("\(name).coordinator") }
+    fileprivate static func shardFamily(of name: String) -> GroupID { GroupID("\(name).partitions") }
+}

@@ -1,0 +1,128 @@
+import Lockstep
+
+/// One pass of the compaction over a partition. It finds the last offset of each key among the dirty batches, and then removes the
+/// earlier records of these keys, the aborted records, the markers, and the tombstones whose time is up.
+struct Cleaner {
+    /// 128 bits of SipHash with this process's random key, so that no producer can make two keys collide.
+    private struct KeyDigest: Hashable {
+        private let halves: SIMD2<Int>
+
+        init(_ key: ArraySlice<UInt8>) {
+            var hasher = Hasher()
+            key.withUnsafeBytes { hasher.combine(bytes: $0) }
+            var other = hasher
+            hasher.combine(0)
+            other.combine(1)
+            halves = [hasher.finalize(), other.finalize()]
+        }
+    }
+
+    /// The number of keys after which a pass takes no further batch. They need about 25 MB.
+    private static let keysMax = 700_000
+
+    let shard: StreamShard.Handle
+    private let target: PartitionTarget
+    private let settings: TopicSettings
+    private let partition: Partition
+    private let now: Int
+    private var lastOffsets: [KeyDigest: Int] = [:]
+
+    init(of topic: Topic, _ index: Int, _ partition: Partition, in shard: StreamShard.Handle) {
+        self.shard = shard
+        self.partition = partition
+        target = PartitionTarget(id: topic[index].id, revision: topic.revision)
+        settings = topic.settings
+        now = shard.group.presentTime.milliseconds
+    }
+
+    var isDue: Bool { areDirtyBatchesDue || endOfExpiredTombstones != nil }
+
+    private var firstDirty: Int { max(partition.start, partition.cleaning.end) }
+
+    private var areDirtyBatchesDue: Bool {
+        guard let since = partition.cleaning.dirtySince, firstDirty < partition.stableEnd,
+            now - since >= settings.compactionLagMin
+        else { return false }
+        let bytes = partition.cleaning.dirtyBytes
+        let fillsSegment = bytes >= settings.segmentBytes || now - since >= settings.segmentAge
+        let isWorthwhile = Double(bytes) >= settings.dirtyRatioMin * Double(partition.byteCount)
+        return fillsSegment && isWorthwhile || now - since >= settings.compactionLagMax
+    }
+
+    private var endOfExpiredTombstones: Int? {
+        partition.cleaning.tombstones.flatMap { now - $0.time >= settings.tombstoneLifetime ? $0.end : nil }
+    }
+
+    mutating func run() async throws {
+        let (end, cleanedBytes) = areDirtyBatchesDue ? try await indexDirtyBatches() : (firstDirty, 0)
+        var range = CleanedRange(count: partition.cleaning.count)
+        var offset = partition.start
+        var hasTombstones = false
+        while offset < end {
+            let batches = try await read(from: offset).filter { $0.batch.endOffset <= end }
+            for (batch, isVisible) in batches {
+                // The last batch stays, if need be without records, so that a reader reaches the end.
+                let isLast = batch.endOffset == end
+                if batch.isMarker, isLast { continue }
+                // A batch that version 0.1.0 has stored unchecked may not decode. It stays as it is.
+                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0, hasTombstones: &hasTombstones) })
+                else { continue }
+                if cleaned.recordCount == 0, !isLast {
+                    range.replacements.append(.init(end: batch.endOffset, bytes: nil))
+                } else if cleaned.recordCount < batch.recordCount {
+                    range.replacements.append(.init(end: batch.endOffset, bytes: cleaned.bytes))
+                }
+            }
+            offset = batches.last?.batch.endOffset ?? end
+            guard !range.replacements.isEmpty else { continue }
+            try await shard.clean(range, of: target)
+            range = CleanedRange(count: range.count + 1)
+        }
+        let waiting = endOfExpiredTombstones == nil ? partition.cleaning.tombstones : nil
+        let tombstones = waiting ?? Partition.Tombstones(end: end, time: shard.group.presentTime.milliseconds)
+        range.completion = .init(end: end, cleanedBytes: cleanedBytes, tombstones: hasTombstones ? tombstones : nil)
+        try await shard.clean(range, of: target)
+    }
+
+    /// Notes the last offset of each key, and returns the end and the size of the batches that it has covered.
+    private mutating func indexDirtyBatches() async throws -> (end: Int, bytes: Int) {
+        var end = firstDirty
+        var bytes = 0
+        while end < partition.stableEnd,
+            case let batches = try await read(from: end, arrivedBy: now - settings.compactionLagMin), !batches.isEmpty
+        {
+            for (batch, isVisible) in batches {
+                guard lastOffsets.count < Self.keysMax else { return (end, bytes) }
+                end = batch.endOffset
+                bytes += batch.bytes.count
+                guard isVisible else { continue }
+                // A batch that does not decode replaces no value.
+                try? batch.forEachEntry { entry in
+                    if let key = try entry.fields.varintBytes() { lastOffsets[KeyDigest(key)] = entry.offset }
+                }
+            }
+        }
+        return (end, bytes)
+    }
+
+    private func keeps(_ entry: inout RecordBatch.Entry, hasTombstones: inout Bool) throws -> Bool {
+        // A record without a key is from before the topic was compacted, and nothing replaces it.
+        guard let key = try entry.fields.varintBytes() else { return true }
+        if let last = lastOffsets[KeyDigest(key)], last > entry.offset { return false }
+        guard try entry.fields.varintBytes() == nil else { return true }
+        if let end = endOfExpiredTombstones, entry.offset < end { return false }
+        hasTombstones = true
+        return true
+    }
+
+    /// Reads stable batches from an offset on, or from the partition's start if the retention has passed that offset.
+    private func read(from offset: Int, arrivedBy time: Int = .max) async throws -> [(
+        batch: RecordBatch, isVisible: Bool
+    )] {
+        var options = Fetch.Options(bytesMax: LogLimits.copiedBytesMax, isCommitted: true)
+        options.latestArrival = time
+        let result = try await shard.fetch([Fetch(from: offset, bytesMax: .max)], options, from: [target])[0]
+        guard offset >= result.start else { return try await read(from: result.start, arrivedBy: time) }
+        return try result.parsedBatches()
+    }
+}

@@ -1,0 +1,145 @@
+import LockstepShards
+import Logging
+import Synchronization
+
+/// The background work of a set of streams on one node. It looks for work with queries, so idle streams write nothing.
+///
+/// The node with a group's first replica works for that group. Two nodes may overlap in a failover, so every step can be repeated.
+struct Maintenance {
+    private static let period = Duration.milliseconds(500)
+    /// The pause after an error that no failover explains, so that it does not fill the log.
+    private static let errorPause = Duration.seconds(5)
+
+    let streams: Streams
+    let node: Node
+    let observations: NodeObservations
+    let former: StreamLog.Handle?
+
+    private var isLeading: Bool { streams.coordinator.group.isLedHere }
+
+    /// Runs until the node leaves.
+    func run() async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await supervise() }
+            tasks.addTask { await finishTransactions() }
+            tasks.addTask { await feedActors() }
+            tasks.addTask { await movePartitions() }
+            tasks.addTask { await convert() }
+            // One node compacts one partition at a time, which bounds the memory.
+            tasks.addTask { await repeating { try await clean() } }
+            var keptCount = 0
+            await repeating {
+                observations.shardCount.store(try await streams.router.shards.count, ordering: .relaxed)
+                for index in try await (0..<streams.router.shards.groupCount).dropFirst(keptCount) {
+                    tasks.addTask { await keep(index) }
+                    keptCount += 1
+                }
+            }
+            tasks.cancelAll()
+        }
+    }
+
+    private nonisolated(nonsending) func repeating(_ step: nonisolated(nonsending) () async throws -> Void) async {
+        while !node.hasLeft, !Task.isCancelled {
+            var pause = Self.period
+            do {
+                try await step()
+            } catch let error as LockstepError where error.code == .groupDeleted {
+                return
+            } catch let error as LockstepError where !error.isTransient && !node.hasLeft {
+                node.logger.warning("the background work of the streams has failed", metadata: ["reason": "\(error)"])
+                pause = Self.errorPause
+            } catch {
+                // The step has met a failover, or a change of its topic.
+            }
+            // A cancellation ends the loop.
+            try? await Task.sleep(for: pause)
+        }
+    }
+
+    private func supervise() async {
+        var supervisor: Supervisor?
+        await repeating {
+            // After a failure, a new supervisor gives members and transactions their whole time again.
+            var present = supervisor.take() ?? Supervisor(of: streams.coordinator)
+            guard isLeading else { return }
+            try await present.step()
+            supervisor = present
+        }
+    }
+
+    /// Writes the markers of the decisions that have outlasted a period, because their callers have died or have not reported them.
+    private func finishTransactions() async {
+        var earlier = Set<Int>()
+        await repeating {
+            guard isLeading else { return }
+            let present = try await Set(streams.coordinator.overview(at: 0).decisions)
+            let stale = Array(exchange(&earlier, with: present).intersection(present))
+            await concurrently(stale) { try await streams.finish($0, within: Self.errorPause) }
+            if !stale.isEmpty, case let marked = streams.marked.take(), !marked.isEmpty {
+                try await streams.coordinator.forget(marked)
+            }
+        }
+    }
+
+    private func keep(_ shard: Int) async {
+        await repeating { try await ShardKeeper(index: shard, streams: streams, observations: observations).step() }
+    }
+
+    private func clean() async throws {
+        for topic in try await streams.router.topics(nil).values where topic.settings.isCompacted {
+            for (index, home) in topic.homes.enumerated() where topic.move?.index != index {
+                guard let partition = observations.partitions.withLock({ $0[home]?[topic[index].id] }) else { continue }
+                var cleaner = Cleaner(of: topic, index, partition, in: try await streams.router.shard(home))
+                guard cleaner.isDue, cleaner.shard.group.isLedHere else { continue }
+                do {
+                    try await cleaner.run()
+                } catch  where Self.concernsOnePartition(error) {}
+            }
+        }
+    }
+
+    private func movePartitions() async {
+        await repeating {
+            guard isLeading else { return }
+            let shardCount = try await streams.router.shards.count
+            for topic in try await streams.router.topics(nil).values where !topic.homes.contains(Topic.formerGroup) {
+                do {
+                    for index in topic.misplaced(among: shardCount) {
+                        try await PartitionMove(of: topic[index], in: streams).run()
+                    }
+                } catch  where Self.concernsOnePartition(error) {}
+            }
+        }
+    }
+
+    /// Returns true for an error after which the work goes on with other partitions, and comes back to this partition later.
+    private static func concernsOnePartition(_ error: any Error) -> Bool {
+        error is Retry || error is StreamError || (error as? LockstepError)?.isTransient == true
+    }
+
+    private func convert() async {
+        guard let former else { return }
+        let conversion = Conversion(former: former, streams: streams)
+        await repeating {
+            if former.group.isLedHere { try await conversion.run() }
+            if try await conversion.isComplete, former.group.isLedHere { try await node.delete(former.group.id) }
+        }
+    }
+
+    private func feedActors() async {
+        var feeders: [ActorConsumer.Key: Task<Void, Never>] = [:]
+        defer { for task in feeders.values { task.cancel() } }
+        await repeating {
+            var keys = isLeading ? try await Set(streams.coordinator.actorKeys()) : []
+            do {
+                // The calls that version 0.1.0 has left come first.
+                if let former, !keys.isEmpty { keys.subtract(try await former.busyActors()) }
+            } catch let error as LockstepError where error.code == .groupDeleted {}
+            for key in feeders.keys where !keys.contains(key) { feeders.removeValue(forKey: key)?.cancel() }
+            for key in keys where feeders[key] == nil {
+                feeders[key] = Task { await repeating { try await ActorFeeder(key: key, streams: streams).run() } }
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+import Lockstep
+
+/// The changes that a cleaner has worked out for some batches. Replicas never compress, because their libraries may differ.
+@Wire
+struct CleanedRange: Codable, Sendable {
+    @Wire
+    struct Replacement: Codable, Sendable {
+        /// The offset after the batch.
+        let end: Int
+        /// Nil if the batch is removed.
+        let bytes: [UInt8]?
+    }
+
+    /// The result of a whole pass.
+    @Wire
+    struct Completion: Codable, Sendable {
+        let end: Int
+        /// The former size of the batches that are no longer dirty.
+        let cleanedBytes: Int
+        let tombstones: Partition.Tombstones?
+    }
+
+    /// The ``Partition/Cleaning/count`` at which the batches were read.
+    let count: Int
+    var replacements: [Replacement] = []
+    var completion: Completion?
+}

@@ -1,0 +1,74 @@
+import Lockstep
+
+/// The state of a partition, without its batches and its producers. Times are in milliseconds since 1970.
+@Wire
+struct Partition: Codable, Sendable {
+    enum Phase: Int, Codable, Sendable {
+        case serving
+        /// The partition is being copied to this shard. Only its end and its size are valid.
+        case arriving
+        /// The partition takes no calls, while its last batches are copied to another shard.
+        case sealed
+    }
+
+    /// A transaction that has records in the partition, and no marker yet.
+    @Wire
+    struct OpenTransaction: Codable, Sendable {
+        let number: Int
+        let producer: ProducerEpoch
+        let firstOffset: Int
+    }
+
+    /// The tombstones before an offset, which the compaction has passed by a time.
+    @Wire
+    struct Tombstones: Codable, Sendable {
+        let end: Int
+        let time: Int
+    }
+
+    /// The progress of the compaction.
+    @Wire
+    struct Cleaning: Codable, Sendable {
+        /// The number of the compaction's updates, by which those of an outdated cleaner are refused.
+        var count = 0
+        /// The offset before which each key occurs once. The later batches are dirty.
+        var end = 0
+        var dirtyBytes = 0
+        /// The arrival of the first dirty batch.
+        var dirtySince: Int?
+        var tombstones: Tombstones?
+    }
+
+    var phase = Phase.serving
+    /// The first offset that is kept. It may lie inside a batch.
+    var start = 0
+    /// The offset of the next record.
+    var end = 0
+    /// The size of the batches that are kept.
+    var byteCount = 0
+    /// The greatest time of all records so far.
+    var latestTime = Int.min
+    /// The open transactions, in the order of their first offsets.
+    var transactions: [OpenTransaction] = []
+    /// The offset of the last marker of an aborted transaction.
+    var lastAbort = -1
+    var cleaning = Cleaning()
+    /// The greatest numbers of a producer and of its transaction that were forgotten at the limit of producers.
+    var lastForgottenProducer = 0
+    var lastForgottenTransaction = 0
+    /// The time of the last restore, which may have lost batches of all earlier producers.
+    var restoreTime = 0
+
+    /// The offset before which all transactions have ended.
+    var stableEnd: Int { max(start, transactions.first?.firstOffset ?? end) }
+}
+
+/// The offsets among which the batches of a producer are aborted.
+@Wire
+package struct AbortedTransaction: Codable, Sendable {
+    package let producer: Int
+    package let firstOffset: Int
+    let markerOffset: Int
+    /// The partition's stable end after the marker. No transaction with a later marker begins before that offset.
+    let stableEnd: Int
+}

@@ -1,0 +1,80 @@
+import Lockstep
+
+/// A producer in one partition: a Kafka producer has a number, and a Swift producer has a name.
+@Wire
+struct ProducerKey: Codable, Sendable, Hashable, Comparable {
+    let partition: PartitionID
+    var number: Int?
+    var name: String?
+
+    static func all(of id: PartitionID) -> Range<Self> {
+        Self(partition: id)..<Self(partition: PartitionID(stream: id.stream, index: id.index + 1))
+    }
+
+    static func < (one: Self, other: Self) -> Bool { one.order < other.order }
+
+    private var order: (PartitionID, Int, String) { (partition, number ?? -1, name ?? "") }
+}
+
+/// The last batches of a producer in one partition, by which a repeated batch is recognized.
+@Wire
+struct Producer: Codable, Sendable {
+    /// A batch that the producer has stored.
+    @Wire
+    struct Written: Codable, Sendable {
+        /// The sequence number of the first record.
+        let sequence: Int
+        /// The number of records.
+        let count: Int
+        /// The offset of the first record.
+        let offset: Int
+    }
+
+    /// The number of batches that are remembered. Kafka lets an idempotent producer have five unanswered requests.
+    private static let recentCount = 5
+
+    private var epoch = 0
+    private var recent: [Written] = []
+    /// The time of the last batch, in milliseconds since 1970.
+    private(set) var lastActive = 0
+    /// The number of the producer's last transaction that has ended in this partition.
+    var lastTransaction: Int?
+
+    /// The offset after the producer's last record; nil if the producer has stored none.
+    var endOffset: Int? { recent.last.map { $0.offset + $0.count } }
+
+    /// Notes the batch of a Kafka producer, whose sequence numbers count its records without gaps.
+    ///
+    /// - Parameters:
+    ///   - mayBeForgotten: True if the producer may have earlier batches that this value does not show.
+    ///   - historyBegan: The time of the last restore. The first batch after a restore may follow batches that were lost.
+    /// - Returns: The offset at which a repeated batch was stored; nil for a new batch.
+    mutating func note(_ batch: Written, epoch: Int, mayBeForgotten: Bool, historyBegan: Int, at time: Int)
+        throws(StreamError) -> Int?
+    {
+        guard epoch >= self.epoch else { throw .staleEpoch }
+        // Each epoch counts from 0.
+        let earlier = epoch == self.epoch ? recent : []
+        if let original = earlier.first(where: { $0.sequence == batch.sequence && $0.count == batch.count }) {
+            return original.offset
+        }
+        // Kafka's sequence numbers wrap around from the greatest 32-bit number to 0.
+        let expected = earlier.last.map { ($0.sequence + $0.count) & Int(Int32.max) } ?? 0
+        let mayHaveLostBatches = recent.isEmpty ? mayBeForgotten : lastActive < historyBegan
+        let isInOrder = mayHaveLostBatches ? batch.sequence >= expected : batch.sequence == expected
+        guard isInOrder else { throw .outOfOrder(sequence: batch.sequence, expected: expected) }
+        self.epoch = epoch
+        recent = earlier.suffix(Self.recentCount - 1) + [batch]
+        lastActive = time
+        return nil
+    }
+
+    /// Notes the batch of a Swift producer, whose sequence numbers only have to rise. Returns the offset of a repeated batch.
+    mutating func note(_ batch: Written, at time: Int) throws(StreamError) -> Int? {
+        if let original = recent.first(where: { $0.sequence == batch.sequence }) { return original.offset }
+        if let last = recent.last?.sequence, batch.sequence < last { throw .sequencePassed(last: last) }
+        recent = recent.suffix(Self.recentCount - 1) + [batch]
+        lastActive = time
+        return nil
+    }
+}

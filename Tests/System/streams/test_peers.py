@@ -1,0 +1,75 @@
+"""Runs other people's programs and tests: Quix Streams, Java's client, Go's sarama, and the suite of aiokafka."""
+
+import itertools
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import confluent_kafka as confluent
+import pytest
+
+from harness.processes import run
+from harness.store import NODES, KafkaStore
+from harness.waiting import repeating, until
+from streams.topics import create, read, settings
+
+PEERS = Path(__file__).parent / "peers"
+TOOLS = Path(__file__).parents[3] / ".build-tools/stream-peers"
+PYTHON = TOOLS / "python/bin/python"
+JOBS = {"quix": [PYTHON, PEERS / "count.py"], "java": ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{TOOLS}/jars/*", PEERS / "Copy.java"]}
+KEYS = "abcde"
+AIOKAFKA_UNITS = ["admin", "consumer", "coordinator", "producer", "transactional_consumer", "transactional_producer"]
+AIOKAFKA_FAILURES = {
+}
+
+
+@pytest.mark.parametrize("job", JOBS)
+def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_nodes(job, processes):
+    numbers = itertools.count(1)
+    starts = itertools.count()
+
+    def write():
+        number = next(numbers)
+        for key in KEYS:
+            producer.produce("words", str(number), key)
+
+    def count_results():
+        if "job" not in store.processes or store.processes["job"].poll() is not None:
+            command = [*JOBS[job], ",".join(store.brokers), store.path(f"state-{next(starts)}")]
+            store.processes["job"] = processes.start(command, log=store.path("job.log"))
+        return len(read(store, "counts", 2))
+
+    with KafkaStore("--shards=2") as store:
+        create(store, "words", 2)
+        create(store, "counts", 2)
+        producer = confluent.Producer(settings(store, enable_idempotence=True))
+        with repeating(write, pause=0.02):
+            for victims in [["job"], [0], [1], [2], NODES, ["job", *NODES]]:
+                before = count_results()
+                until(lambda: count_results() > before + 100, f"the job goes on before the kill of {victims}", interval=0.5)
+                store.kill(*victims)
+                store.start_all()
+        assert producer.flush(60) == 0
+        expected = list(range(1, next(numbers)))
+        until(lambda: count_results() >= len(KEYS) * len(expected), "the job catches up", interval=0.5)
+        results = read(store, "counts", 2)
+        for key in KEYS:
+            assert [int(each.value()) for each in results if each.key() == key.encode()] == expected
+
+
+def test_sarama_writes_with_each_codec_and_reads_in_a_group():
+    with KafkaStore() as store:
+        output = run("go run", PEERS / "sarama.go", store.brokers[0], settings={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}, timeout=300)
+        assert output.split() == list("01234")
+
+
+def test_the_suite_of_aiokafka_fails_only_where_it_is_known_to(tmp_path):
+    shutil.copytree(TOOLS / "aiokafka/tests", tmp_path / "tests")
+    shutil.copy(PEERS / "aiokafka_fixtures.py", tmp_path / "tests/conftest.py")
+    command = [PYTHON, "-m", "pytest", "-q", "-n4", "--dist=loadfile", "--tb=short", "--timeout=120", *(f"tests/test_{unit}.py" for unit in AIOKAFKA_UNITS)]
+    with KafkaStore("--kafka-partitions=2", "--shards=2", nodes=[0]) as store:
+        output = subprocess.run(command, cwd=tmp_path, env=os.environ | {"BROKER": store.brokers[0]}, capture_output=True, text=True).stdout
+    print(output.splitlines()[-1])
+    assert set(re.findall(r"^(?:FAILED|ERROR) \S*?([\w.]+)(?: |$)", output, re.MULTILINE)) == set(AIOKAFKA_FAILURES), output
