@@ -19,10 +19,10 @@ final class Broker: Sendable {
     private static let announcementPause = Duration.milliseconds(250)
     /// The time limit of a call of the list. It is short, because the same loop has to notice that the node is cut off.
     private static let announcementTimeout = Duration.seconds(1)
-    /// The pause before an empty list is read again. The list is empty only until the first announcement has run.
-    private static let emptyListPause = Duration.milliseconds(20)
-    /// The most readings of an empty list. They take two seconds, which is time for several announcements.
-    private static let emptyListReadsMax = 100
+    /// The pause before an incomplete list is read again.
+    private static let listPause = Duration.milliseconds(20)
+    /// The most readings of an incomplete list, which take longer than a cluster counts as starting.
+    private static let listReadsMax = 1000
 
     let streams: Streams
     let node: Node
@@ -75,19 +75,20 @@ final class Broker: Sendable {
         Int(FNV1a.hash32(text.utf8) >> 1)
     }
 
-    /// Returns the brokers. Throws if the list stays empty, so the result has at least one broker.
+    /// Returns at least one broker. While the cluster starts, it waits a while for the brokers that clients may know from before.
     func roster() async throws -> Roster {
-        for _ in 0..<Self.emptyListReadsMax {
-            let listed = try await list.reading(.leased).brokers()
-            if !listed.running.isEmpty {
-                let missingMembers =
-                    await node.views.first { _ in true }.map { node.configuration.expecting - $0.members.count } ?? 0
-                let nodeCount = list.group.members.count + max(missingMembers, listed.failed.count)
+        for _ in 0..<Self.listReadsMax {
+            let listed = try await list.reading(.leased).brokers(at: list.group.presentTime)
+            let missingMembers =
+                await node.views.first { _ in true }.map { node.configuration.expecting - $0.members.count } ?? 0
+            let nodeCount = list.group.members.count + max(missingMembers, listed.failed.count)
+            let isComplete = !listed.isStarting || listed.running.count + listed.departed.count >= nodeCount
+            if isComplete, !listed.running.isEmpty {
                 return Roster(
-                    running: listed.running, failed: listed.failed,
+                    running: listed.running, departed: listed.departed, failed: listed.failed,
                     replicaCount: min(streams.replicaCount ?? .max, nodeCount))
             }
-            try await Task.sleep(for: Self.emptyListPause)
+            try await Task.sleep(for: Self.listPause)
         }
         throw CancellationError()
     }
@@ -100,7 +101,9 @@ final class Broker: Sendable {
         repeat {
             if !isInContact {
                 connections.closeAll()
-            } else if (try? await list.reading(.local).brokers().running.contains(entry)) != true {
+            } else if (try? await list.reading(.local).brokers(at: list.group.presentTime).running.contains(entry))
+                != true
+            {
                 try? await list.announce(entry)
             }
         } while (try? await Task.sleep(for: Self.announcementPause)) != nil

@@ -4,6 +4,8 @@ import Lockstep
 struct Roster {
     /// At least one broker.
     let running: [BrokerList.Entry]
+    /// The brokers that are still listed, without any role.
+    let departed: [BrokerList.Entry]
     let failed: [Int]
     /// The number of replicas that each partition should have.
     let replicaCount: Int

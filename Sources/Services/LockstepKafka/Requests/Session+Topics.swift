@@ -11,7 +11,9 @@ extension Session {
         let placements = try await placements(of: topics.compactMap(\.topic.value))
         let roster = try await broker.roster()
         return MetadataResponse(
-            brokers: roster.running.map { .init(nodeID: $0.id, host: $0.address.host, port: $0.address.port) },
+            brokers: (roster.running + roster.departed).map {
+                .init(nodeID: $0.id, host: $0.address.host, port: $0.address.port)
+            },
             clusterID: broker.node.configuration.cluster, controllerID: roster.running[0].id,
             topics: topics.map { name, topic in
                 .init(
