@@ -149,6 +149,12 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         mark = mark.map { min($0, end.index) }
     }
 
+    /// Forgets all snapshots and entries, and keeps the metadata.
+    package mutating func removeAll() {
+        let former = exchange(&self, with: GroupHistory(number: number))
+        metadata = former.metadata
+    }
+
     /// Begins anew at a position of another log. The history cannot be loaded until it has got a snapshot.
     package mutating func begin(at position: LogPosition, of other: LogOutline) {
         self = GroupHistory(number: number)

@@ -11,7 +11,7 @@ import confluent_kafka as confluent
 import pytest
 from confluent_kafka import admin
 
-from harness.processes import run
+from harness.processes import run, run_lockstep
 from harness.store import NODES, KafkaStore
 from harness.waiting import repeating, until
 from storage.disk_store import file_bytes
@@ -121,7 +121,7 @@ def test_three_new_nodes_take_half_of_the_records_under_load():
         producer.produce("live", sent[-1], sent[-1])
 
     def shares():
-        return [round(file_bytes(store.path(node), "*", "*/*") / MB / megabytes, 2) for node in store.nodes]
+        return [round(file_bytes(store.path(node), "database-*", "scratch-*/*") / MB / megabytes, 2) for node in store.nodes]
 
     with GrowingStore() as store:
         create(store, "bulk", 12)
@@ -135,6 +135,12 @@ def test_three_new_nodes_take_half_of_the_records_under_load():
         print("The shares of the nodes:", shares())
         assert producer.flush(60) == 0
         assert sorted(each.value() for each in read(store, "live", 6)) == sorted(sent)
+        # The first nodes get back some shards whose files they have freed.
+        for node in [5, 4, 3]:
+            run_lockstep(f"drain node-{node} --cluster", store.cluster, timeout=300)
+        store.kill(*store.nodes)
+        store.nodes = NODES
+        store.start_all()
         assert len(read(store, "bulk", 12)) == 100 * megabytes
 
 

@@ -1,5 +1,7 @@
 /// Chooses the fewest moves after which the replicas of each group are as far apart as they can be, and the members' loads are even.
 ///
+/// The shards of one actor, a **family**, are even by themselves too, because one actor may have most of the data.
+///
 /// All members compute the same moves. Members are named by rank, and each group gets at most one move at a time.
 package struct Rebalancing {
     /// The most replicas that a member receives at the same time.
@@ -13,12 +15,14 @@ package struct Rebalancing {
         package let replicas: [Int]
         /// The members that could take a replica.
         package let spares: [Int]
+        let family: Substring
 
         package init(name: String, count: Int, replicas: [Int], spares: [Int]) {
             self.name = name
             self.count = count
             self.replicas = replicas
             self.spares = spares
+            family = Rebalancing.family(of: name)
         }
     }
 
@@ -32,22 +36,38 @@ package struct Rebalancing {
     private let sharing: [[Int]]
     private var loads: [Int]
     private var incoming: [Int]
+    private var familyLoads: [Substring: [Int]]
     private var moves: [Move] = []
 
     /// - Parameters:
-    ///   - loads: The replicas of all groups, as they will be after the moves that have begun.
+    ///   - loads: The replicas of each family, as they will be after the moves that have begun.
     ///   - incoming: The replicas that are on their way to each member.
     package static func moves(
-        of groups: [Group], among members: [ClusterView.Member], loads: ReplicaLoads, incoming: ReplicaLoads
+        of groups: [Group], among members: [ClusterView.Member], loads: [Substring: ReplicaLoads],
+        incoming: ReplicaLoads
     )
         -> [Move]
     {
         var plan = Rebalancing(
             sharing: members.map { member in members.map(member.sharing) },
-            loads: members.map { loads[$0.incarnation] }, incoming: members.map { incoming[$0.incarnation] })
+            loads: members.map { member in loads.values.reduce(0) { $0 + $1[member.incarnation] } },
+            incoming: members.map { incoming[$0.incarnation] },
+            familyLoads: loads.mapValues { family in members.map { family[$0.incarnation] } })
         let rest = groups.filter { !plan.repair($0) }
-        plan.level(rest)
+        for (family, shards) in Dictionary(grouping: rest, by: \.family).sorted(by: { $0.key < $1.key }) {
+            plan.level(shards, within: family)
+        }
+        let moved = Set(plan.moves.map(\.group))
+        plan.level(rest.filter { !moved.contains($0.name) }, within: nil)
         return plan.moves
+    }
+
+    /// Returns the name of a shard's actor. Any other group is a family of its own.
+    package static func family(of group: String) -> Substring { group.prefix { $0 != "/" } }
+
+    /// Returns the replicas that a member has of a family, or of all groups.
+    private func load(of member: Int, in family: Substring?) -> Int {
+        family.map { familyLoads[$0]?[member] ?? 0 } ?? loads[member]
     }
 
     /// Returns the cost of a replica on `member` beside the replicas other than `former`.
@@ -63,8 +83,10 @@ package struct Rebalancing {
     private mutating func add(_ group: Group, from: Int, to: Int?) {
         moves.append(Move(group: group.name, from: from, to: to))
         loads[from] -= 1
+        familyLoads[group.family]?[from] -= 1
         if let to {
             loads[to] = loads[to] + 1
+            familyLoads[group.family]?[to] += 1
             incoming[to] = incoming[to] + 1
         }
     }
@@ -90,17 +112,20 @@ package struct Rebalancing {
     }
 
     /// Moves replicas from the fullest members to the emptiest, as long as their loads differ by two or more.
-    private mutating func level(_ groups: [Group]) {
+    private mutating func level(_ groups: [Group], within family: Substring?) {
+        func fullness(_ member: Int) -> (own: Int, all: Int) { (load(of: member, in: family), loads[member]) }
         var held = loads.indices.map { member in groups.indices.filter { groups[$0].replicas.contains(member) } }
         var takers = Array(loads.indices)
-        while let to = takers.min(by: { loads[$0] < loads[$1] }) {
-            let givers = loads.indices.filter { loads[$0] >= loads[to] + 2 }.sorted {
-                (loads[$1], $0) < (loads[$0], $1)
+        while let to = takers.min(by: { fullness($0) < fullness($1) }) {
+            let givers = loads.indices.filter { fullness($0).own >= fullness(to).own + 2 }.sorted {
+                fullness($0) > fullness($1)
             }
             var found: (from: Int, index: Int)?
             for from in givers where found == nil && incoming[to] < Self.incomingMax {
                 let index = held[from].first {
-                    gain(groups[$0], from: from, to: to) >= 0 && groups[$0].spares.contains(to)
+                    let keepsFamilyEven = load(of: from, in: groups[$0].family) > load(of: to, in: groups[$0].family)
+                    return keepsFamilyEven && gain(groups[$0], from: from, to: to) >= 0
+                        && groups[$0].spares.contains(to)
                 }
                 found = index.map { (from, $0) }
             }

@@ -233,14 +233,16 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     private func plannedMoves(in view: ClusterView) -> [Rebalancing.Move] {
-        var planned = loads
+        var planned: [Substring: ReplicaLoads] = [:]
         var incoming = ReplicaLoads()
-        for entry in groups.values {
-            guard let move = entry.move else { continue }
-            planned.add([move.from], count: -1)
-            guard let to = move.to else { continue }
-            incoming.add([to])
-            if entry.hosts[to]?.status == .spare { planned.add([to]) }
+        for (name, entry) in groups where entry.plan.replicaCount != nil && entry.stage != .waiting {
+            var replicas = entry.replicas
+            if let move = entry.move { replicas.remove(move.from) }
+            if let to = entry.move?.to {
+                replicas.insert(to)
+                incoming.add([to])
+            }
+            planned[Rebalancing.family(of: name), default: ReplicaLoads()].add(replicas)
         }
         let candidates = groups.compactMap { $1.candidate(named: $0, in: view) }.sorted { $0.name < $1.name }
         return Rebalancing.moves(of: candidates, among: view.members, loads: planned, incoming: incoming)

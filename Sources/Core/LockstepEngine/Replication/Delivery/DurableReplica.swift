@@ -435,6 +435,7 @@ package final class DurableReplica: Replica {
     /// Follows the catalogue's record of the group.
     func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member]) {
         voter.follow(entry, in: view)
+        voter.planDrop(entry, isReplica: replicas.contains { $0.incarnation == view.me.incarnation })
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil

@@ -6,7 +6,12 @@ import Synchronization
 /// A host's part in the recovery of a durable group and in the changes of its holders: it records the catalogue's vote on disk,
 /// and then says so. It lives on the poller's thread.
 final class DurableVoter {
+    /// The time for which a former replica keeps its history. A member that has restarted may get its replica back, and then only catches up.
+    private static let formerHistoryLifetime = Duration.seconds(30)
+
     private let log: GroupLog
+    private let poller: Poller
+    private var dropping: Task<Void, any Error>?
     private let clock: HybridClock?
     private let announce: @Sendable (DurableEntry.Update) -> Void
     /// The last vote that was queued for the disk.
@@ -18,6 +23,7 @@ final class DurableVoter {
     init(_ log: GroupLog, on poller: Poller, clock: HybridClock?) {
         self.clock = clock
         self.log = log
+        self.poller = poller
         announce = { [group = log.group.name] update in poller.run { $0.announce(.durable(group: group, update)) } }
     }
 
@@ -40,6 +46,33 @@ final class DurableVoter {
         }
         if let proposed { voteForEnded(entry, proposed, in: view) }
     }
+
+    /// Frees this directory's history a while after the group has stopped needing it.
+    func planDrop(_ entry: DurableEntry, isReplica: Bool) {
+        guard !isReplica, Self.canDrop(log, entry) else { return cancelDrop() }
+        guard dropping == nil else { return }
+        let log = log
+        // On the poller, so that no state transfer can begin between the check and the drop.
+        let drop: @Sendable (PollerLoop) -> Void = { loop in
+            let isSpare =
+                loop.catalogue.state.placement(of: log.group, in: loop.view)?.spares.contains(loop.view.me.name) == true
+            guard isSpare, log.session == nil, let entry = loop.catalogue.state.durable(log.group),
+                DurableVoter.canDrop(log, entry)
+            else { return }
+            log.dropHistory()
+        }
+        dropping = Task { [poller] in
+            try await sleep(for: DurableVoter.formerHistoryLifetime)
+            poller.run(drop)
+        }
+    }
+
+    private static func canDrop(_ log: GroupLog, _ entry: DurableEntry) -> Bool {
+        log.node.store.manifest.groups[log.group.name].map { entry.canSpare(log: $0.end, of: log.node.identity) }
+            == true
+    }
+
+    private func cancelDrop() { dropping.take()?.cancel() }
 
     private func offer(promising vote: Vote, in view: ClusterView) {
         let promised = PendingReply(onCancel: .ends)
@@ -101,6 +134,7 @@ final class DurableVoter {
     }
 
     func stop() {
+        cancelDrop()
         cancelWork()
         warn(of: nil)
     }

@@ -207,6 +207,22 @@ package final class GroupLog: Sendable {
 
     private var heldIndex: UInt64? { state.withLock { $0.hold }.flatMap { now() < $0.deadline ? $0.index : nil } }
 
+    /// Frees the snapshots and the entries of a replica that has moved to another member. Readers see that at once.
+    func dropHistory() {
+        var emptied = reader
+        emptied.history.removeAll()
+        let cost = state.withLock { state in
+            state.intact = emptied
+            return state.snapshotCost.take()
+        }
+        node.replaceSnapshotCost(cost, by: nil)
+        node.apply((group.name, { @Sendable in $0.removeAll() })) { [self] _ in
+            state.withLock { $0.intact = nil }
+            // The compaction that follows snapshots frees the group's parts of shared segments.
+            node.runSnapshot {}
+        }
+    }
+
     // MARK: - Votes
 
     /// Records a vote after the group's queued entries, and calls `done` when both are durable.

@@ -14,8 +14,8 @@ private struct PlacedCluster {
     /// The number of replicas that members have been given since the groups began.
     private(set) var transfers = 0
 
-    init(members count: Int, groups: Int, zones: Int) {
-        self.groups = (0..<groups).map { GroupID("g/\($0)") }
+    init(members count: Int, groups: Int, zones: Int, families: Int = 1) {
+        self.groups = (0..<groups).map { GroupID("g\($0 * families / groups)/\($0)") }
         join((0..<count).map { ($0, $0 % zones) })
     }
 
@@ -92,6 +92,18 @@ struct RebalancingTests {
         _ = cluster.settle()
         #expect(cluster.spread <= 1 && cluster.transfers <= 96 + 4)
         #expect(cluster.replicas.allSatisfy { $0.count == 3 })
+    }
+
+    @Test("New members take half of the shards of each actor, and not all shards of one actor")
+    func families() {
+        var cluster = PlacedCluster(members: 3, groups: 12, zones: 1, families: 2)
+        for number in 3..<6 {
+            cluster.join([(number, 0)])
+            _ = cluster.settle()
+        }
+        #expect(
+            Dictionary(grouping: cluster.replicas.prefix(6).joined(), by: \.rank).values.allSatisfy { $0.count == 3 })
+        #expect(cluster.spread == 0)
     }
 
     @Test("Replicas move apart when a new zone joins, and stay apart when its members differ in number")
