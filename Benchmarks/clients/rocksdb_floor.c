@@ -1,6 +1,6 @@
 // Measures RocksDB by itself, with the options of stored maps that matter here: the processor time for a small write, and for reading a
 // megabyte of large values from the kernel's cache. Its argument is a new folder.
-// With the descriptor of a socket as a further argument, it then answers each byte from that socket with the next four large values.
+// With the descriptor of a socket, a size and two counts as further arguments, it serves a backlog instead.
 #include <malloc.h>
 #include <rocksdb/c.h>
 #include <stdio.h>
@@ -8,7 +8,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <time.h>
-#include <unistd.h>
 
 enum { KEYS = 50000, BATCHES = 1000, BATCH_KEYS = 500, SMALL_BYTES = 130, LARGE_VALUES = 300, LARGE_BYTES = 1000000 };
 
@@ -36,8 +35,32 @@ __attribute__((target("sse4.2"))) uint32_t _ZN7rocksdb6crc32c6ExtendEjPKcm(uint3
 
 static double nanoseconds(void) { return 1e9 * clock() / CLOCKS_PER_SEC; }
 
+// Stores some values of a size, and answers each byte from a socket with the next values. Small values are sent together.
+static int serve(rocksdb_t *database, rocksdb_writeoptions_t *writing, int socket, int size, int stored, int fetched) {
+    char key[40];
+    for (int index = 0; index < stored; index++) {
+        rocksdb_put(database, writing, key, sprintf(key, "%08d", index), value + rand() % (LARGE_BYTES - size + 1), size, &error);
+    }
+    rocksdb_compact_range(database, NULL, 0, NULL, 0);
+    check();
+    static char buffer[64 << 10];
+    FILE *output = fdopen(socket, "w");
+    setvbuf(output, buffer, _IOFBF, sizeof buffer);
+    rocksdb_iterator_t *values = rocksdb_create_iterator(database, rocksdb_readoptions_create());
+    while (recv(socket, key, 1, 0) == 1) {
+        for (int index = 0; index < fetched; index++, rocksdb_iter_next(values)) {
+            if (!rocksdb_iter_valid(values)) rocksdb_iter_seek_to_first(values);
+            size_t length;
+            const char *bytes = rocksdb_iter_value(values, &length);
+            fwrite(bytes, 1, length, output);
+        }
+        fflush(output);
+    }
+    return 0;
+}
+
 int main(int count, char **arguments) {
-    if (count < 2) return 2;
+    if (count != 2 && count != 6) return 2;
     // Otherwise most of a read goes to page faults, because each large buffer returns to the kernel.
     mallopt(M_MMAP_THRESHOLD, 32 << 20);
     mallopt(M_TRIM_THRESHOLD, 64 << 20);
@@ -51,6 +74,7 @@ int main(int count, char **arguments) {
     rocksdb_writeoptions_t *writing = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(writing, 1);
     for (int index = 0; index < LARGE_BYTES; index++) value[index] = rand();
+    if (count == 6) return serve(database, writing, atoi(arguments[2]), atoi(arguments[3]), atoi(arguments[4]), atoi(arguments[5]));
     char key[40];
 
     double start = nanoseconds();
@@ -76,12 +100,5 @@ int main(int count, char **arguments) {
     }
     check();
     printf("{\"write\": %.0f, \"read\": %.0f}\n", write, (nanoseconds() - start) / LARGE_VALUES);
-    for (int index = 0; count == 3 && (index % 4 > 0 || read(atoi(arguments[2]), key, 1) == 1); index++) {
-        rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(database, reading, key, sprintf(key, "large %04d", index % LARGE_VALUES), &error);
-        size_t size;
-        const char *bytes = rocksdb_pinnableslice_value(slice, &size);
-        if (send(atoi(arguments[2]), bytes, size, 0) < 0) return 1;
-        rocksdb_pinnableslice_destroy(slice);
-    }
     rocksdb_close(database);
 }

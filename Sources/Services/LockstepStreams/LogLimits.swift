@@ -39,8 +39,10 @@ enum LogLimits {
     static let fetchedBatchesMax = 4096
     /// The bytes of batches that one update takes from a move or from the compaction.
     static let copiedBytesMax = 1 << 20
-    /// The most partitions and positions that one reading of the gauges visits.
-    static let gaugedEntriesMax = 20_000
+    /// The number of topics and partitions after which a survey of a shard ends.
+    static let surveyedEntriesMax = 256
+    /// The most partitions that one reading of the gauges visits for the consumers.
+    static let gaugedEntriesMax = partitionsMax
 
     // MARK: - Readers
 

@@ -23,6 +23,21 @@ struct CodecTests {
         }
     }
 
+    @Test("A frame with options that Java's client lacks is refused", arguments: [Codec.lz4, .zstd])
+    func portability(codec: Codec) throws {
+        var bytes = try codec.compress([1, 2, 3])
+        try codec.checkPortable(bytes[...])
+        bytes[4...5] = [0, 255]
+        #expect(throws: StreamError.self) { try codec.checkPortable(bytes[...]) }
+    }
+
+    @Test("Compressing a batch again finds the repeats that its producer's long window has found")
+    func longWindow() throws {
+        var random = SeededRandom(seed: 1)
+        let noise = (0..<400_000).map { _ in random.next() }.withUnsafeBytes(Array.init)
+        #expect(try Codec.zstd.compress((noise + noise + noise)[...]).count < 2 * noise.count)
+    }
+
     @Test("Records that expand beyond the limit are refused", arguments: Codec.allCases.dropFirst())
     func limit(codec: Codec) throws {
         let compressed = try codec.compress(ArraySlice(repeating: 0, count: Codec.decodedBytesMax + 1))

@@ -53,6 +53,21 @@ struct ConsumerGroupSimulationTests {
         }
     }
 
+    @Test("A rebalance goes on without an absent static member, which keeps its share and loses the lead")
+    func absentStaticMember() throws {
+        var group = ConsumerGroup()
+        for name in ["absent", "new"] {
+            var member = ConsumerGroup.Member(
+                id: ConsumerGroup.newID(for: name, "", at: 0), client: "", host: "", kind: "consumer",
+                strategies: [.init("range", subscription: [])], sessionTimeout: 60_000, rebalanceTimeout: 3000)
+            member.instance = name
+            _ = try group.join(member, at: 0)
+        }
+        group.expire(at: 3000) { _ in false }
+        #expect(group.phase == .assigning && group.members.map(\.instance) == ["new", "absent"])
+        #expect(group.checkInvariants() == [])
+    }
+
     @Test(
         "No partition ever has two members that may commit, and after the faults each partition has one",
         arguments: 0..<10 as Range<UInt64>)

@@ -237,6 +237,9 @@ struct KafkaTests {
                     try await KafkaClient(servers[0]).code(.incrementalAlterConfigs, 0, fields, skipping: 8)
                         == ErrorCode.none)
                 #expect(try await stream.offsets() == [kept])
+                let deletion = try await KafkaClient(servers[0]).code(
+                    .deleteRecords, 0, Field.partition() + [.int64(0), .int32(0)], skipping: 27)
+                #expect(deletion == (value == "delete" ? ErrorCode.none : .policyViolation))
             }
         }
     }
@@ -289,7 +292,8 @@ struct KafkaTests {
                 ("retension.ms", "-1", .invalidConfig), ("message.timestamp.type", "Now", .invalidConfig),
                 ("max.message.bytes", "99999999", .invalidConfig), ("min.insync.replicas", "3", .invalidConfig),
                 ("message.timestamp.type", "CreateTime", .none), ("min.insync.replicas", "2", .none),
-                ("segment.bytes", "1000000", .none),
+                ("segment.bytes", "1000000", .none), ("local.retention.ms", "-2", .none),
+                ("local.retention.ms", "5", .invalidConfig),
             ]
             for (topic, (name, value, expected)) in cases.enumerated() {
                 let fields: [Field] = [

@@ -257,7 +257,12 @@ struct StreamTests {
             await #expect(throws: StreamError.invalidRetention) {
                 try await streams.stream("a", of: Int.self, retention: Retention(records: 0))
             }
+            var limited = Retention.compacted
+            limited.bytes = 1
+            await #expect(throws: StreamError.self) { try await streams.stream("a", of: Int.self, retention: limited) }
             #expect(try await streams.list().isEmpty)
+            let compacted = try await streams.stream("a", of: Int.self, retention: .compacted)
+            await #expect(throws: StreamError.self) { try await compacted.grow(toPartitions: 2) }
         }
     }
 
@@ -388,15 +393,16 @@ struct StreamTests {
 
     @Test("A reader gets the partitions that are added, and a write that is repeated after the growth is stored once")
     func growth() async throws {
-        try await withCluster(of: 2) { nodes in
+        try await withCluster(of: 3) { nodes in
             let streams = try await hostStreams(on: nodes, shards: 2)
             let stream = try await streams[0].stream("a", of: Int.self)
             var reader = try await streams[1].stream("a", of: Int.self).records().makeAsyncIterator()
             let first = try await stream.append(1, key: "abc", id: WriteID(producer: "p", sequence: 1))
             #expect(try await reader.next()?.text == "0 1")
-            try await stream.grow(toPartitions: 2)
+            let idle = try await streams[2].stream("a", of: Int.self)
+            for _ in 0..<2 { try await stream.grow(toPartitions: 2) }
             #expect(try await stream.append(1, key: "abc", id: WriteID(producer: "p", sequence: 1)) == first)
-            #expect(try await stream.append(2, key: "abc").partition == 1)
+            #expect(try await idle.append(2, key: "abc").partition == 1)
             #expect(try await reader.next()?.text == "0 2")
         }
     }

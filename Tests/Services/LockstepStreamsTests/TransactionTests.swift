@@ -50,6 +50,48 @@ struct TransactionTests {
         }
     }
 
+    @Test("A marker pushes no record out of the retention, and a transaction whose topic was deleted cannot commit")
+    func retentionAndDeletion() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self, retention: Retention(records: 1, bytes: 1))
+            try await streams.withTransaction { try await $0.append(1, to: stream) }
+            #expect(try await stream.all() == ["0 1"])
+            await #expect(throws: StreamError.invalidTransaction("its topic \"a\" was deleted")) {
+                try await streams.withTransaction { transaction in
+                    try await write(2, to: stream, in: transaction)
+                    try await streams.delete("a")
+                }
+            }
+        }
+    }
+
+    @Test("A transformation outlasts an aborted transaction of its own, and passes those of its source")
+    func transformationAfterAborts() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            try await stream.append(1)
+            let job = Task<Void, any Error> {
+                var isFirst = true
+                try await stream.transform(in: "g") { _, _ in
+                    if exchange(&isFirst, with: false) {
+                        try await streams.coordinator.abort(streams.coordinator.overview(at: 0).transactions[0].number)
+                    }
+                }
+            }
+            defer { job.cancel() }
+            try await eventually { try await stream.positions(of: "g") == [0: 1] }
+            await #expect(throws: Abort.self) {
+                try await streams.withTransaction { transaction in
+                    try await write(2, to: stream, in: transaction)
+                    throw Abort()
+                }
+            }
+            try await eventually { try await stream.positions(of: "g") == [0: 3] }
+        }
+    }
+
     @Test("The positions of a transaction are pending until its commit, and a later plain commit wins")
     func positions() async throws {
         try await withCluster(of: 1) { nodes in

@@ -10,6 +10,7 @@ Never write the archive of a released version again.
 
 import contextlib
 import itertools
+import shutil
 import signal
 import tarfile
 from pathlib import Path
@@ -72,6 +73,16 @@ def store(request):
 
 def test_there_is_a_directory_of_a_release():
     assert ARCHIVES
+
+
+# This test comes before those of the fixture, whose cluster has the same name.
+@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
+def test_a_node_with_a_new_disk_does_not_begin_the_streams_anew(archive):
+    store = new_store()
+    run("tar --extract --file", archive, "--directory", store.folder)
+    shutil.rmtree(store.path(0))
+    with store:
+        test_a_stream_has_its_records_and_takes_more(store)
 
 
 @pytest.mark.parametrize("node", NODES)

@@ -11,14 +11,20 @@ import confluent_kafka as confluent
 import pytest
 from confluent_kafka import admin
 
+from harness.ports import LOOPBACK, get_page
 from harness.processes import run, run_lockstep
 from harness.store import NODES, KafkaStore
 from harness.waiting import repeating, until
-from storage.disk_store import file_bytes
+from storage.disk_store import DiskStore, file_bytes
 from streams.topics import create, read, settings, write
 
 GUIDE = (Path(__file__).parents[3] / "docs/streams/README.md").read_text()
 MB = 10**6
+
+
+def values(store, metric):
+    page = get_page(LOOPBACK, store.monitoring_ports[0], "/metrics")[1]
+    return [float(each) for each in re.findall(rf"^lockstep_{metric}{{.*}} (.+)", page, re.MULTILINE)]
 
 
 def partitions_of(store, topic):
@@ -76,6 +82,7 @@ def test_a_dead_node_shows_as_a_missing_replica_and_only_its_leaders_move():
         create(store, "a", 30)
         until(lambda: len({each.leader for each in partitions_of(store, "a")}) == 3)
         before = partitions_of(store, "a")
+        assert [each.leader for each in before].count(before[0].leader) == 10
         store.kill(2)
         until(lambda: {(len(each.replicas), len(each.isrs)) for each in partitions_of(store, "a")} == {(3, 2)})
         assert all(old.leader == new.leader or old.leader not in new.isrs for old, new in zip(before, partitions_of(store, "a")))
@@ -99,6 +106,25 @@ def test_a_hundred_idle_consumers_write_nothing():
         with repeating(lambda: [consumer.poll(0) for consumer in consumers], pause=0.1):
             until(lambda: all(len(consumer.assignment()) == 1 for consumer in consumers), "each consumer has a partition")
             until(stays_quiet, "no node writes for ten seconds")
+
+
+def test_the_metrics_have_a_group_behind_many_topics_and_follow_a_resize():
+    def moving():
+        assert sum(values(store, "stream_appended_records_total")) == 1000
+        return values(store, "stream_moving_partitions")[0]
+
+    with DiskStore() as store:
+        tools = admin.AdminClient(settings(store))
+        for created in tools.create_topics([admin.NewTopic(f"b{number}", 1) for number in range(1000)]).values():
+            created.result(90)
+        for topic in "ac":
+            create(store, topic, 100)
+            assert not write(store, topic, ((str(number), "") for number in range(1000)))
+        tools.alter_consumer_group_offsets([confluent.ConsumerGroupTopicPartitions("g", [confluent.TopicPartition("c", 0, 0)])])["g"].result(60)
+        until(lambda: values(store, "consumer_lag_records") == [1000])
+        run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
+        until(moving)
+        until(lambda: not moving())
 
 
 class GrowingStore(KafkaStore):
@@ -161,3 +187,31 @@ def test_an_abandoned_transaction_ends_on_a_full_disk():
         store.processes[0].wait_for_output("nearly full", 10)
         assert not read(store, "a")
         assert [each.value() for each in until(lambda: read(store, "a"), interval=1)] == [b"later"]
+
+
+@pytest.mark.root
+@pytest.mark.isolated
+def test_a_move_that_fills_the_disk_is_given_up_and_the_writers_go_on():
+    store = KafkaStore(nodes=[0])
+    run("mount --mkdir -t tmpfs -o size=900m tmpfs", store.path(0))
+    with store, contextlib.ExitStack() as stack:
+        stack.callback(run, "umount --lazy", store.path(0))
+        create(store, "stays")
+        assert not write(store, "moves", ((None, os.urandom(MB // 10)) for _ in range(2500)))
+        run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
+        store.processes[0].wait_for_output("lacks the room", 90)
+        assert not write(store, "moves", [("a", "1")])
+        assert len(read(store, "moves")) == 2501
+
+
+def test_a_move_ends_although_its_writers_are_faster():
+    noise = os.urandom(MB // 10)
+    with DiskStore() as store, contextlib.ExitStack() as writers:
+        create(store, "stays")
+        create(store, "moves", retention_bytes=100 * MB)
+        assert not write(store, "moves", [(None, noise)] * 1000)
+        for _ in range(3):
+            writers.enter_context(repeating(lambda: write(store, "moves", [(None, noise)] * 1000), pause=0))
+        run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
+        for count in [1, 0]:
+            until(lambda: values(store, "stream_moving_partitions") == [count])

@@ -22,6 +22,9 @@ JOBS = {"quix": [PYTHON, PEERS / "count.py"], "java": ["java", "-XX:TieredStopAt
 KEYS = "abcde"
 AIOKAFKA_UNITS = ["admin", "consumer", "coordinator", "producer", "transactional_consumer", "transactional_producer"]
 AIOKAFKA_FAILURES = {
+    "test_exclude_internal_topics": "There is no topic __consumer_offsets.",
+    "test_producer_ssl": "The fixtures have no certificates.",
+    "test_ssl_consume": "The fixtures have no certificates.",
 }
 
 
@@ -68,7 +71,7 @@ def test_sarama_writes_with_each_codec_and_reads_in_a_group():
 def test_the_suite_of_aiokafka_fails_only_where_it_is_known_to(tmp_path):
     shutil.copytree(TOOLS / "aiokafka/tests", tmp_path / "tests")
     shutil.copy(PEERS / "aiokafka_fixtures.py", tmp_path / "tests/conftest.py")
-    command = [PYTHON, "-m", "pytest", "-q", "-n4", "--dist=loadfile", "--tb=short", "--timeout=120", *(f"tests/test_{unit}.py" for unit in AIOKAFKA_UNITS)]
+    command = [PYTHON, "-m", "pytest", "-q", "--tb=short", "--timeout=120", *(f"tests/test_{unit}.py" for unit in AIOKAFKA_UNITS)]
     with KafkaStore("--kafka-partitions=2", "--shards=2", nodes=[0]) as store:
         output = subprocess.run(command, cwd=tmp_path, env=os.environ | {"BROKER": store.brokers[0]}, capture_output=True, text=True).stdout
     print(output.splitlines()[-1])

@@ -64,9 +64,11 @@ final class Broker: Sendable {
     func waitUntilServing() async throws {
         while true {
             do {
-                if try await streams.isConverted { return }
-            } catch let error as LockstepError where error.isTransient {}
-            try await Task.sleep(for: Self.startupPause)
+                _ = try await streams.topics([])
+                return
+            } catch let error as LockstepError where error.isTransient {
+                try await Task.sleep(for: Self.startupPause)
+            }
         }
     }
 

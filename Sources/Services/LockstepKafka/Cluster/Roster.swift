@@ -29,9 +29,11 @@ struct Roster {
         // Small numbers stand for nodes whose names are not known.
         let missing = Array(
             (failed.filter { !present.contains($0) } + (0..<replicaCount)).prefix(max(0, replicaCount - present.count)))
-        let leader =
-            placement?.suspension == nil
-            ? Self.choose(among: running.filter { inSync.contains($0.id) }, for: topic, index)?.id : nil
+        // The replicas take turns as leaders, and keep their turns while one of them is missing.
+        let all = (present + missing).sorted()
+        let preferred = all.isEmpty ? nil : all[(Broker.hash(topic) + index) % all.count]
+        let able = running.filter { inSync.contains($0.id) && placement?.suspension == nil }
+        let leader = (able.first { $0.id == preferred } ?? Self.choose(among: able, for: topic, index))?.id
         // Tools take the first replica for the preferred leader.
         let replicas = present.filter { $0 == leader } + present.filter { $0 != leader } + missing
         return .init(

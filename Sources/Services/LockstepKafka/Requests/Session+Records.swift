@@ -26,13 +26,13 @@ extension Session {
         let topics = try await streams.topics(requests.flatMap { $0.topicData.map(\.name) })
         var batches: [ProducedBatch] = []
         for request in requests {
-            let id = request.transactionalID
+            if let id = request.transactionalID, allows(.transact(id: id)) { ownTransactionalID = id }
+            // A user who never had the right to a transaction must not be able to spoil it.
+            let ownID = request.transactionalID == ownTransactionalID ? ownTransactionalID : nil
             for data in request.topicData {
                 guard let topic = topics[data.name] else { continue }
                 let refusal = refusal(of: request, for: data.name)
                 for partition in data.partitionData {
-                    // A user without the right to a transaction must not be able to spoil it.
-                    let ownID = refusal?.code == .transactionalIDAuthorizationFailed ? nil : id
                     let check = { @Sendable in
                         ProducedBatch(
                             partition.records, to: partition.index, of: topic, transactionalID: ownID, refusal: refusal)
@@ -80,7 +80,14 @@ extension Session {
         let asked = try await AskedPartitions(
             request.topics.map { ($0.name, $0.partitions) }, index: \.partitionIndex, needing: KafkaAccess.manage,
             in: self)
-        let outcomes = try await streams.removeRecords(before: asked.items.map(\.offset), from: asked.addresses)
+        // As in Kafka, a console cannot empty the state of a stream job.
+        let allowed = asked.addresses.indices.filter {
+            asked.topics[asked.addresses[$0].name.stream]?.settings.isOnlyCompacted != true
+        }
+        let removed = try await streams.removeRecords(
+            before: allowed.map { asked.items[$0].offset }, from: allowed.map { asked.addresses[$0] })
+        var outcomes = asked.addresses.map { _ in PartitionOutcome.failure(Refusal(.policyViolation, "")) }
+        for (place, outcome) in zip(allowed, removed) { outcomes[place] = outcome }
         let answers = asked.answers(outcomes) {
             DeleteRecordsResponse.Partition(partitionIndex: $0, lowWatermark: $2?.start ?? -1, errorCode: $1)
         }

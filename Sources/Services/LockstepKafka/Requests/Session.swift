@@ -40,6 +40,8 @@ final class Session {
     private(set) var ticket: ConnectionTicket?
     /// The group that has refused this client as a member, until the client joins again.
     var lostGroup: String?
+    /// The transactional ID of the last batch for which this client had the right to that ID.
+    var ownTransactionalID: String?
 
     var streams: Streams { broker.streams }
     /// The memory of a large batch in the present response.

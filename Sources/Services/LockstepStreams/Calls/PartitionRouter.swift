@@ -83,8 +83,11 @@ final class PartitionRouter: Sendable {
     // MARK: - Partitions
 
     /// Makes a call in the shard of each partition, and again wherever a partition has moved.
+    ///
+    /// - Parameter revision: The revision of the topic by which a Swift producer has chosen its partitions. The call is then one update,
+    ///   and throws ``Retry`` if the topic has changed.
     nonisolated(nonsending) func route(
-        _ partitions: [PartitionAddress], within timeout: Duration? = nil, inOneUpdate: Bool = false,
+        _ partitions: [PartitionAddress], within timeout: Duration? = nil, preparedFor revision: Int? = nil,
         _ call: @escaping Call
     ) async throws -> [PartitionOutcome] {
         var outcomes = [PartitionOutcome](repeating: .failure(Retry.later), count: partitions.count)
@@ -101,6 +104,7 @@ final class PartitionRouter: Sendable {
                 if let error = Self.absence(of: partition, in: topics) {
                     outcomes[place] = .failure(error)
                 } else if let topic = topics[partition.topic] {
+                    if let revision, revision < topic.revision { throw Retry.later }
                     let shard = topic.homes[partition.id.index]
                     let index = parts.firstIndex { $0.shard == shard } ?? parts.count
                     if index == parts.count { parts.append(Part(shard: shard)) }
@@ -108,7 +112,7 @@ final class PartitionRouter: Sendable {
                     parts[index].targets.append(PartitionTarget(id: partition.id, revision: topic.revision))
                 }
             }
-            if inOneUpdate, parts.count > 1 { throw SeveralShards() }
+            if revision != nil, parts.count > 1 { throw SeveralShards() }
             let answers = await concurrently(parts) { part in
                 try await self.send(part, of: partitions, within: timeout, call)
             }

@@ -37,10 +37,15 @@ extension Streams {
     // MARK: - Writing
 
     nonisolated(nonsending) func append(
-        _ appends: [Append], to partitions: [PartitionAddress], inOneUpdate: Bool = false
+        _ appends: [Append], to partitions: [PartitionAddress], preparedFor revision: Int? = nil
     ) async throws -> [PartitionOutcome] {
-        try await router.route(partitions, inOneUpdate: inOneUpdate) { shard, places, targets in
-            try await shard.append(places.map { appends[$0] }, to: targets)
+        try await router.route(partitions, preparedFor: revision) { shard, places, targets in
+            if places.contains(where: {
+                router.cachedTopic(partitions[$0].topic)?.move?.index == partitions[$0].id.index
+            }) {
+                try await shard.checkWritable(targets, at: shard.group.presentTime.milliseconds)
+            }
+            return try await shard.append(places.map { appends[$0] }, to: targets)
         }
     }
 

@@ -74,13 +74,8 @@ extension Streams {
         }
     }
 
-    /// True if no partition is still in the group of version 0.1.0.
-    package var isConverted: Bool {
-        get async throws { try await allTopics().allSatisfy { !$0.homes.contains(Topic.formerGroup) } }
-    }
-
-    /// Returns the replicas of a shard, as this node knows them.
-    package func placement(ofShard index: Int) async throws -> GroupStatus.Placement {
-        try await router.shard(index).group.status().placement
+    /// Returns the replicas of a shard, as this node knows them; nil for the group of version 0.1.0.
+    package func placement(ofShard index: Int) async throws -> GroupStatus.Placement? {
+        index == Topic.formerGroup ? nil : try await router.shard(index).group.status().placement
     }
 }

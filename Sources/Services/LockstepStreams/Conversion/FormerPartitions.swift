@@ -49,6 +49,8 @@ struct FormerPartitions {
 
     // MARK: - Retention
 
+    mutating func removeBatch(at key: BatchKey) { batches[key] = nil }
+
     mutating func setStart(of id: PartitionID, to offset: Int) { partitions[id]?.start = offset }
 
     /// Removes some batches of the removed partitions of one stream, and returns their number.

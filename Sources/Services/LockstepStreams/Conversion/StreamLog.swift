@@ -21,7 +21,7 @@ distributed actor StreamLog: ClientAware, ResultAware {
     private var actors = ReplicatedSortedMap<ActorConsumer.Key, FormerActor>()
     /// The last call of each actor that has calls in the outbox.
     private var lastCalls = ReplicatedMap<EffectID, ActorConsumer.Key>()
-    /// True once the conversion has begun. The actors then get no further records.
+    /// True once the conversion has begun. The actors then get no further records, and the retention pauses.
     private var isFrozen = false
     /// The number of the stream that was created last.
     private var lastStream = 0
@@ -243,7 +243,7 @@ distributed actor StreamLog: ClientAware, ResultAware {
 
     /// Applies the retention to all partitions of a stream. The stream's timer calls this with the time for which it was set.
     distributed func trim(_ name: String, at time: Int) throws {
-        guard let stream = streams[name] else { return }
+        guard !isFrozen, let stream = streams[name] else { return }
         if stream.alarm.time == time { streams[name]?.alarm = Alarm() }
         var budget = LogLimits.removalsMax
         let nextTrims = stream.partitions.compactMap {
@@ -469,13 +469,21 @@ distributed actor StreamLog: ClientAware, ResultAware {
         }
     }
 
+    @Query distributed func names() -> [String] { streams.map(\.key) }
+
+    /// Removes batches that a shard has taken, so that the conversion needs little room.
+    distributed func dropCopied(_ keys: [BatchKey]) {
+        for key in keys { logs.removeBatch(at: key) }
+    }
+
     /// Returns the actors that have calls in the outbox.
     @Query distributed func busyActors() -> [ActorConsumer.Key] { actors.filter { $0.value.inFlight > 0 }.map(\.key) }
 
     @Query distributed func copy(_ id: PartitionID, after offset: Int) -> PartitionCopy {
         var copy = PartitionCopy(of: id, after: offset, in: logs.batches)
         guard copy.isAtEnd, let former = logs.partitions[id] else { return copy }
-        var partition = Partition(start: former.start, end: former.end, latestTime: former.latestTime)
+        var partition = Partition(
+            start: former.start, end: former.end, recordsEnd: former.end, latestTime: former.latestTime)
         partition.restoreTime = producerHistory == context.history ? producerHistoryBegan : now
         partition.cleaning = Partition.Cleaning(dirtyBytes: former.byteCount, dirtySince: now)
         copy.finish(with: partition, logs.producers.filter { $0.key.partition == id })

@@ -67,7 +67,8 @@ package struct ConsumerGroup: Codable, Sendable {
             self.host = host
             self.kind = kind
             self.strategies = strategies
-            self.rebalanceTimeout = min(max(rebalanceTimeout, sessionTimeout), Self.rebalanceTimeoutMax)
+            self.rebalanceTimeout = min(
+                rebalanceTimeout > 0 ? rebalanceTimeout : sessionTimeout, Self.rebalanceTimeoutMax)
             self.sessionTimeout = sessionTimeout
         }
 
@@ -191,9 +192,9 @@ package struct ConsumerGroup: Codable, Sendable {
         if let index = index(ofInstance: instance), members[index].id != id { throw .fencedInstance }
     }
 
-    /// Returns true if a static member has restarted with its former topics, and so needs no rebalance.
+    /// Returns true if a static member has restarted with its former topics and strategies, and so needs no rebalance.
     private func inheritsAssignment(_ joiner: Member, from former: Member) -> Bool {
-        let isAlike = joiner.kind == kind && joiner.subscription(for: strategy) != nil
+        let isAlike = joiner.kind == kind && joiner.strategies.map(\.name) == former.strategies.map(\.name)
         return phase == .stable && joiner.id != former.id && isAlike && joiner.topics == former.topics
     }
 
@@ -247,7 +248,10 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     private mutating func beginGenerationIfAllJoined(at now: Int) {
-        guard members.allSatisfy(\.isWaiting) else { return }
+        if members.allSatisfy(\.isWaiting) { beginGeneration(at: now) }
+    }
+
+    private mutating func beginGeneration(at now: Int) {
         // Kafka's `generation_id` has 32 bits, and a negative value means no generation.
         generation = (generation + 1) & Int(Int32.max)
         strategy = Self.commonStrategy(of: members) ?? ""
@@ -343,7 +347,18 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Removes the overdue members that are silent, or delay a rebalance.
     mutating func expire(at now: Int, isSilent: (String) -> Bool = { _ in true }) {
-        remove(overdueMembers(at: now).map(\.id).filter { isRebalanceOverdue(at: now) || isSilent($0) }, at: now)
+        let isOverdue = isRebalanceOverdue(at: now)
+        let endsJoining = isOverdue && phase == .joining
+        // A static member keeps its share for its whole session, even if it misses a rebalance.
+        let late = overdueMembers(at: now).filter {
+            isSilent($0.id) || isOverdue && !(endsJoining && $0.instance != nil)
+        }
+        remove(late.map(\.id), at: now)
+        guard endsJoining, phase == .joining else { return }
+        guard members.contains(where: \.isWaiting) else { return begin(.joining, at: now) }
+        // The leader must be a member that has joined.
+        members = members.filter(\.isWaiting) + members.filter { !$0.isWaiting }
+        beginGeneration(at: now)
     }
 
     /// Begins a rebalance, because a subscribed topic has grown or was deleted.

@@ -10,16 +10,16 @@ extension NodeStatus.GaugeTable {
             Column(
                 "lockstep_stream_appended_records_total", heading: "Appended",
                 help: "The records that were ever appended to a stream."),
-            Column(
-                "lockstep_stream_moving_partitions", heading: "To move",
-                help: "The partitions of a stream that have yet to move to another shard."),
         ])
 
-    static let transactions = NodeStatus.GaugeTable(
-        "Transactions", labels: [],
+    static let streamTotals = NodeStatus.GaugeTable(
+        "All streams", labels: [],
         columns: [
             Column(
-                "lockstep_stream_open_transactions", heading: "Open",
+                "lockstep_stream_moving_partitions", heading: "Partitions to move",
+                help: "The partitions that have yet to move to another shard."),
+            Column(
+                "lockstep_stream_open_transactions", heading: "Open transactions",
                 help: "The transactions that hold back the readers of committed records."),
             Column(
                 "lockstep_stream_oldest_transaction_seconds", heading: "Oldest",

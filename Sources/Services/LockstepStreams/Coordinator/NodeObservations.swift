@@ -4,9 +4,13 @@ import Synchronization
 final class NodeObservations: Sendable {
     /// The members of consumer groups whose heartbeats this replica has answered, since they were last collected.
     let heardMembers = Mutex<Set<String>>([])
-    /// The partitions of each shard at its last survey.
-    let partitions = Mutex<[Int: [PartitionID: Partition]]>([:])
-    let shardCount = Atomic(1)
-    /// False once the node knows that its cluster has no streams of version 0.1.0.
-    let mayHaveFormerGroup = Atomic(true)
+    /// The state of each partition at its last survey, and the shards that have had a survey.
+    let partitions = Mutex<[PartitionID: Partition]>([:])
+    let surveyedShards = Mutex<Set<Int>>([])
+    /// The number of partitions that have yet to move.
+    let misplacedCount = Atomic(0)
+    /// True if the node has found the group of version 0.1.0 at its start.
+    let hasFormerGroup: Bool
+
+    init(hasFormerGroup: Bool) { self.hasFormerGroup = hasFormerGroup }
 }

@@ -9,7 +9,8 @@ struct Overview: Codable, Sendable {
         let group: String
         let id: String
         let sessionTimeout: Int
-        let delaysRebalance: Bool
+        /// Nil unless a rebalance has waited for that long.
+        let rebalanceTimeout: Int?
     }
 
     @Wire

@@ -34,7 +34,8 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     private var nextTurn = 0
     /// The stamp of the last deletion. The first value is above the numbers that producers may have brought from Kafka.
     private var lastDeletion = 1 << 40
-    private var isConverted = false
+    /// True if the topics have come from version 0.1.0; nil until the members have compared their directories.
+    private var isConverted: Bool? = nil
 
     /// The consumer groups that have members or positions.
     private var groups = ReplicatedSortedMap<String, ConsumerGroup>()
@@ -85,6 +86,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     distributed func create(
         _ name: String, partitions count: Int, _ settings: TopicSettings, shardCount: Int, isTrial: Bool
     ) throws {
+        try checkConversion()
         guard topics[name] == nil else { throw StreamError.streamExists(name) }
         guard Topic.isValid(name) else { throw StreamError.invalidName(name) }
         guard topics.count < LogLimits.streamsMax else {
@@ -156,10 +158,18 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     /// Begins to move a partition to the shard in which it belongs, unless a partition of its topic is moving.
     distributed func beginMove(of partition: PartitionAddress, shardCount: Int) throws -> Topic {
         var topic = try topic(of: partition)
-        let move = Topic.Move(index: partition.id.index, target: topic.home(of: partition.id.index, among: shardCount))
+        let move = Topic.Move(
+            index: partition.id.index, target: topic.home(of: partition.id.index, among: shardCount), stamp: nextStamp()
+        )
         guard topic.move == nil, topic.homes[move.index] != move.target else { return topic }
         topic.move = move
         return save(topic)
+    }
+
+    distributed func cancelMove(in name: String, revision: Int) {
+        guard var topic = topics[name], topic.revision == revision else { return }
+        topic.move = nil
+        save(topic)
     }
 
     distributed func endMove(in name: String, revision: Int, after cause: Timestamp) throws -> Topic {
@@ -419,7 +429,13 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
         try checkTime(follows: cause)
         if case .addGroup(let group) = request { try checkRoom(for: group) }
         var producer = try producer(of: caller)
+        let partitions = producer.open?.partitions ?? []
         try producer.apply(request, on: caller.connection, at: nextStamp())
+        if case .end(isCommit: true) = request,
+            let lost = partitions.first(where: { topics[$0.topic]?.number != $0.id.stream })
+        {
+            throw StreamError.invalidTransaction("its topic \"\(lost.topic)\" was deleted")
+        }
         try save(producer, as: caller.id)
         return producer.lastMarker.flatMap { decisions[$0.transaction] }
     }
@@ -495,7 +511,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
             overview.members += group.overdueMembers(at: .max).map {
                 Overview.Member(
                     group: name, id: $0.id, sessionTimeout: $0.sessionTimeout,
-                    delaysRebalance: group.isRebalanceOverdue(at: time))
+                    rebalanceTimeout: group.isRebalanceOverdue(at: time) ? $0.rebalanceTimeout : nil)
             }
         }
         overview.transactions = openTransactions.map {
@@ -573,21 +589,24 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     /// Lets callers wait while the topics and the positions of version 0.1.0 would look absent.
     private func checkConversion() throws(Retry) {
-        guard hasConverted() else { throw .later }
+        guard isConverted != nil else { throw .later }
     }
 
-    @Query distributed func hasConverted() -> Bool {
-        isConverted || !observations.mayHaveFormerGroup.load(ordering: .relaxed)
-    }
+    @Query distributed func hasConverted() -> Bool? { isConverted }
+
+    @Query distributed func hasFormerGroup() -> Bool { observations.hasFormerGroup }
 
     distributed func convert(positions: [GroupPosition]) {
-        for entry in positions where !isConverted { set(entry.position, for: entry.key) }
+        for entry in positions where isConverted == nil { set(entry.position, for: entry.key) }
     }
 
-    distributed func convert(_ state: FormerState) throws {
-        guard !exchange(&isConverted, with: true) else { return }
+    /// - Parameter state: Nil if there is nothing to convert.
+    distributed func convert(_ state: FormerState?) throws {
+        guard isConverted == nil else { return }
+        isConverted = state != nil
+        guard let state else { return }
         for stream in state.streams
-        where topics[stream.name] == nil && (1...LogLimits.partitionsPerStreamMax).contains(stream.partitionCount) {
+        where (1...LogLimits.partitionsPerStreamMax).contains(stream.partitionCount) {
             let homes = Array(repeating: Topic.formerGroup, count: stream.partitionCount)
             save(
                 Topic(

@@ -17,21 +17,12 @@ struct StreamGauges {
         var groupTable = NodeStatus.GaugeTable.consumerGroups
         var budget = LogLimits.gaugedEntriesMax
         let surveyed = observations.partitions.withLock { $0 }
-        for (name, topic) in topics.prefix(NodeStatus.GaugeTable.rowsMax)
-        where budget > 0 && topic.homes.allSatisfy({ surveyed[$0] != nil }) {
-            let states = zip(topic.homes, topic.partitions).map { home, partition in
-                // A partition that has just moved is still in the survey of its former shard.
-                surveyed[home]?[partition.id] ?? surveyed.values.lazy.compactMap { $0[partition.id] }.first
-                    ?? Partition()
-            }
+        let shards = observations.surveyedShards.withLock { $0 }
+        for (name, topic) in topics where shards.isSuperset(of: topic.homes) {
+            let states = topic.partitions.map { surveyed[$0.id] ?? Partition() }
             func sum(_ value: (Partition) -> Int) -> Double { states.reduce(0) { $0 + Double(value($1)) } }
-            let moving = topic.misplaced(among: observations.shardCount.load(ordering: .relaxed))
             streamTable.add(
-                [name],
-                values: [
-                    Double(states.count), sum { $0.end - $0.start }, sum(\.byteCount), sum(\.end), Double(moving.count),
-                ])
-            budget -= states.count
+                [name], values: [Double(states.count), sum { $0.end - $0.start }, sum(\.byteCount), sum(\.end)])
 
             // Each round takes the positions of one group, and goes on with the first position of the next group.
             var next = positions[PositionKey.first(in: topic.number)...].first?.key
@@ -52,10 +43,15 @@ struct StreamGauges {
                     values: [1, Self.lag(at: actor.offsets, in: states) + Double(actor.inFlight)])
             }
         }
-        var transactionTable = NodeStatus.GaugeTable.transactions
+        var totals = NodeStatus.GaugeTable.streamTotals
         let age = transactions.min().map { max(0, Timestamp.present.milliseconds - $0 / 1000) } ?? 0
-        transactionTable.add([], values: [Double(transactions.count), Double(age) / 1000])
-        return [streamTable, groupTable, transactionTable]
+        totals.add(
+            [],
+            values: [
+                Double(observations.misplacedCount.load(ordering: .relaxed)), Double(transactions.count),
+                Double(age) / 1000,
+            ])
+        return [streamTable, groupTable, totals]
     }
 
     /// Returns the number of kept offsets from some offsets on. A Kafka client can commit any number.

@@ -3,11 +3,13 @@ import Lockstep
 /// The settings of a stream, and the places of its partitions. The coordinator has the original, and shards and callers have copies.
 @Wire
 package struct Topic: Codable, Sendable {
-    /// A partition on its way to another shard. A move that has begun is always finished.
+    /// A partition on its way to another shard.
     @Wire
     struct Move: Codable, Sendable, Equatable {
         let index: Int
         let target: Int
+        /// The stamp of the beginning, which tells the move from an earlier attempt.
+        let stamp: Int
     }
 
     /// The home of a partition that is still in the group of version 0.1.0.

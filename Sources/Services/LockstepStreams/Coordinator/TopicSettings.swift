@@ -18,6 +18,15 @@ package struct TopicSettings: Codable, Sendable {
         "segment.ms": "604800000",
         "unclean.leader.election.enable": "false",
     ]
+    /// Settings that only Kafka has, with their defaults there. Tools that copy a topic may name them.
+    private static let foreign = [
+        "compression.gzip.level": "-1", "compression.lz4.level": "9", "compression.zstd.level": "3",
+        "follower.replication.throttled.replicas": "",
+        "leader.replication.throttled.replicas": "", "local.retention.bytes": "-2", "local.retention.ms": "-2",
+        "message.downconversion.enable": "true",
+        "message.format.version": "3.0-IV1", "remote.log.copy.disable": "false",
+        "remote.log.delete.on.disable": "false",
+    ]
     /// The most bytes of a value. No valid value needs as many.
     private static let valueBytesMax = 100
 
@@ -51,6 +60,8 @@ package struct TopicSettings: Codable, Sendable {
     }
 
     package var recompresses: Bool { codec != nil }
+    /// True if the last value of each key stays for ever.
+    package var isOnlyCompacted: Bool { retention.inEffect == .compacted }
     var isCompacted: Bool { retention.cleanupPolicy != nil }
 
     private mutating func set(_ name: String, to text: String) throws(StreamError) {
@@ -106,6 +117,8 @@ package struct TopicSettings: Codable, Sendable {
         case "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes", "segment.index.bytes",
             "segment.jitter.ms":
             _ = try number()
+        case _ where Self.foreign[name] != nil:
+            guard text == Self.foreign[name] else { throw refusal("left out, because it is not supported") }
         case "preallocate": try check(value.lowercased(), isAmong: ["false", "true"])
         default:
             throw .invalidSetting(
@@ -138,7 +151,6 @@ extension Retention {
     /// The settings of a topic that has only this retention.
     var settings: TopicSettings {
         get throws(StreamError) {
-            try check()
             var own: [String: String] = [:]
             apply(to: &own)
             return try TopicSettings(own)

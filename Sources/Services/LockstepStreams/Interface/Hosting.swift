@@ -1,5 +1,4 @@
 import LockstepShards
-import Synchronization
 
 extension Node {
     /// Hosts a set of streams, and returns it. Every member but witnesses calls this once, with the same arguments.
@@ -21,32 +20,29 @@ extension Node {
             options.allowedAtMemoryLimit.formUnion(methods.split(whereSeparator: \.isWhitespace).map(String.init))
             return options
         }
-        let observations = NodeObservations()
         let coordinatorOptions = allowing(
             """
-            abort addPositions apply commit configure delete deleteGroup deletePositions discard endMove expire forget initialize join leave
-            newMember newProducer removeActor removeIfIdle sync
+            abort addPositions apply cancelMove commit configure convert delete deleteGroup deletePositions discard endMove expire forget
+            initialize join leave newMember newProducer removeActor removeIfIdle sync
             """)
-        async let coordinator = host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
-            StreamCoordinator(actorSystem: $0, observations)
-        }
         let sharded = try await host(
             Streams.shardFamily(of: name), shards: shards,
             placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone,
-            options: allowing("adopt clean discard drop follow receiveLast removeRecords trim write")
+            options: allowing("adopt clean discard drop follow removeRecords trim write")
         ) { StreamShard(actorSystem: $0) }
-        let streams = Streams(name, PartitionRouter(try await coordinator, sharded.shards), replicaCount: replicas)
-
+        let hostFormer = { @Sendable [options = allowing("delete discard dropCopied freeze trim")] in
+            try await self.host(GroupID(name), options: options) { StreamLog(actorSystem: $0) }
+        }
         // Only after it has hosted a group does the node know which groups were deleted.
-        let hasFormerGroup = begunDurableGroups.contains(name)
-        let former =
-            hasFormerGroup
-            ? try await host(GroupID(name), options: allowing("discard freeze removeRecords trim")) {
-                StreamLog(actorSystem: $0)
-            } : nil
-        observations.mayHaveFormerGroup.store(hasFormerGroup, ordering: .relaxed)
+        let former = begunDurableGroups.contains(name) ? try await hostFormer() : nil
+        let observations = NodeObservations(hasFormerGroup: former != nil)
+        let coordinator = try await host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
+            StreamCoordinator(actorSystem: $0, observations)
+        }
+        let streams = Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas)
+        let conversion = Conversion(of: former, to: streams, on: self, hostFormer)
         Task.detached {
-            await Maintenance(streams: streams, node: self, observations: observations, former: former).run()
+            await Maintenance(streams: streams, node: self, observations: observations, conversion: conversion).run()
         }
         return streams
     }

@@ -56,13 +56,26 @@ extension RecordStream {
         in group: String, from start: StreamStart = .earliest, timeout: Duration = .seconds(10),
         _ handle: nonisolated(nonsending) (StreamEvent<Value>, StreamTransaction) async throws -> Void
     ) async throws -> Never {
+        // A pause of this process can abort one transaction. Several aborts in a row point to an event that takes too long.
+        let abortsMax = 3
+        var aborts = 0
         try await participate(in: group, from: start) { reader, progress in
-            guard let first = reader.take() else { return }
-            try await streams.withTransaction(timeout: timeout) { transaction in
-                let deadline = ContinuousClock.now + timeout / 10
-                try await handle(first.event(), transaction)
-                while .now < deadline, let delivery = reader.take() { try await handle(delivery.event(), transaction) }
-                try await transaction.setPositions(reader.offsets, in: topic, as: progress.membership)
+            let before = reader.offsets
+            var next = reader.take()
+            guard reader.offsets != before else { return }
+            do {
+                try await streams.withTransaction(timeout: timeout) { transaction in
+                    let deadline = ContinuousClock.now + timeout / 10
+                    while let delivery = next {
+                        try await handle(delivery.event(), transaction)
+                        next = .now < deadline ? reader.take() : nil
+                    }
+                    try await transaction.setPositions(reader.offsets, in: topic, as: progress.membership)
+                }
+                aborts = 0
+            } catch StreamError.fencedProducer where aborts < abortsMax {
+                aborts += 1
+                throw StreamError.rebalancing
             }
         }
     }

@@ -52,13 +52,16 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     }
 
     private func append(_ record: RawRecord, by key: String?, id: WriteID?) async throws -> RecordID {
-        let topic = id == nil ? topic : try await presentTopic()
-        if let id, let key, let first = try await find(id, by: key, beforeGrowthOf: topic) { return first }
-        let partition =
-            key.map { Self.partition(for: $0, among: topic.homes.count) } ?? .random(in: topic.homes.indices)
-        let outcome = try await streams.append(
-            [Append(batch: topic.batch(of: [record]), id: id)], to: [topic[partition]])[0]
-        return RecordID(partition: partition, offset: try outcome.get().offset)
+        try await streams.router.retrying {
+            let topic = topic
+            if let id, let key, let first = try await find(id, by: key, beforeGrowthOf: topic) { return first }
+            let partition =
+                key.map { Self.partition(for: $0, among: topic.homes.count) } ?? .random(in: topic.homes.indices)
+            let outcome = try await streams.append(
+                [Append(batch: topic.batch(of: [record]), id: id)], to: [topic[partition]], preparedFor: topic.revision)[
+                    0]
+            return RecordID(partition: partition, offset: try outcome.get().offset)
+        }
     }
 
     /// Returns the place of a write in a partition that its key has had while the stream was smaller.
@@ -79,7 +82,10 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/batchTooLarge(bytes:)``, or the error of encoding a value.
     @discardableResult
     public func append(contentsOf records: [(key: String?, value: Value)]) async throws -> [RecordID] {
-        let topic = topic
+        try await streams.router.retrying { try await append(records, to: topic) }
+    }
+
+    private func append(_ records: [(key: String?, value: Value)], to topic: Topic) async throws -> [RecordID] {
         let partitionWithoutKey = Int.random(in: topic.homes.indices)
         var batches = [Int: [RawRecord]]()
         // Until the batches are stored, the offsets count from the start of each batch.
@@ -102,10 +108,11 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     {
         do {
             let appends = try batches.map { Append(batch: try topic.batch(of: $0.value)) }
-            return try await streams.append(appends, to: batches.map(\.key), inOneUpdate: true).map {
+            return try await streams.append(appends, to: batches.map(\.key), preparedFor: topic.revision).map {
                 try $0.get().offset
             }
         } catch is PartitionRouter.SeveralShards {
+            guard try await presentTopic().revision == topic.revision else { throw Retry.later }
             return try await streams.withTransaction { try await $0.write(batches) }
         }
     }
@@ -167,12 +174,12 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     // MARK: - Settings and consumers
 
-    /// Changes the retention, also for the records that are stored already.
+    /// Replaces the retention, also for the records that are stored already. Any retention but ``Retention/compacted`` ends the compaction.
     ///
     /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidRetention``.
     public func setRetention(_ retention: Retention) async throws {
 
-        try retention.check()
+        try retention.checkTakesEffect()
         try await streams.configure(presentTopic().name) { retention.apply(to: &$0) }
     }
 
@@ -188,8 +195,15 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Adds partitions until the stream has `count`. Most keys then get another partition, so their later records can overtake the earlier.
     ///
-    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidPartitionCount(_:)``.
+    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidPartitionCount(_:)``, and ``StreamError/invalidSetting(_:)`` for a compacted stream.
     public func grow(toPartitions count: Int) async throws {
+        let topic = try await presentTopic()
+        guard count != topic.homes.count else { return }
+        guard !topic.settings.isCompacted else {
+            throw StreamError.invalidSetting(
+                "A compacted stream cannot grow, because a key's earlier values would stay. Copy it to a larger stream."
+            )
+        }
         try await streams.grow(topic, to: count, isTrial: false)
         _ = try await presentTopic()
     }

@@ -3,7 +3,7 @@ import Lockstep
 /// The limits at which each partition of a stream removes its oldest records, whether they have been read or not.
 @Wire
 public struct Retention: Codable, Sendable, Hashable {
-    /// The most records of a partition; nil for no limit.
+    /// The most records of a partition, among which the end of each transaction counts as one; nil for no limit.
     public var records: Int?
     /// The most bytes of a partition; nil for no limit. Whole batches are removed, and the newest batch stays.
     public var bytes: Int?
@@ -14,7 +14,7 @@ public struct Retention: Codable, Sendable, Hashable {
     package var cleanupPolicy: String?
 
     /// The limits that apply.  A topic that is only compacted has none.
-    var inEffect: Retention { cleanupPolicy == "compact" ? Retention() : self }
+    var inEffect: Retention { cleanupPolicy == "compact" ? .compacted : self }
 
     /// Creates a retention. Without arguments, it keeps all records.
     public init(records: Int? = nil, bytes: Int? = nil, age: Duration? = nil) {
@@ -38,6 +38,15 @@ public struct Retention: Codable, Sendable, Hashable {
         if let records, records <= 0 { throw .invalidRetention }
         if let bytes, bytes <= 0 { throw .invalidRetention }
         if let age, age <= .zero { throw .invalidRetention }
+    }
+
+    /// Throws also for a limit that the compaction would put out of effect.
+    func checkTakesEffect() throws(StreamError) {
+        try check()
+        guard inEffect == self else {
+            throw .invalidSetting(
+                "A compacted stream has no limits. For both, set cleanup.policy to \"compact,delete\".")
+        }
     }
 
     func isExceeded(byRecords count: Int) -> Bool {

@@ -102,7 +102,7 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .invalidTransactionTimeout: "The timeout of a transaction must be between a millisecond and 15 minutes."
         case .noteTooLong: "The metadata of a position may have at most 4,096 bytes."
         case .limitReached(let things, let limit):
-            "The limit of \(limit) \(things) is reached. Remove some, or use further streams under another name."
+            "The limit of \(limit) \(things) is reached. Remove some of them."
         }
     }
 }

@@ -19,6 +19,8 @@ public actor StreamTransaction {
     private let caller: Streams.Caller
     private let number: Int?
     private var phase = Phase.open
+    /// The streams whose numbers of partitions were read in this transaction.
+    private var usedStreams = Set<String>()
     private var added = Set<PartitionAddress>()
     private var buffer: [PartitionAddress: [RawRecord]] = [:]
     private var bufferBytes = 0
@@ -58,12 +60,13 @@ public actor StreamTransaction {
                 throw StreamError.invalidTransaction("\"\(stream.name)\" belongs to another set of streams")
             }
             let record = try make()
-            let topic = stream.topic
+            let topic = usedStreams.contains(stream.name) ? stream.topic : try await stream.presentTopic()
+            usedStreams.insert(stream.name)
             let byteCount = record.byteCount + Self.bytesPerRecord
             if bufferBytes + byteCount > min(Self.bufferBytesMax, topic.settings.batchBytesMax / 2) {
                 try await flush()
-                try checkOpen()
             }
+            try checkOpen()
             buffer[topic[key.map(stream.partition(for:)) ?? choice % topic.homes.count], default: []].append(record)
             bufferBytes += byteCount
         } catch {

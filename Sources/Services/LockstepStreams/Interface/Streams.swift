@@ -42,13 +42,14 @@ public struct Streams: Sendable {
     )
         async throws -> RecordStream<Value>
     {
-        RecordStream(try await open(name, partitions: partitions, retention.settings), in: self)
+        try retention.checkTakesEffect()
+        return RecordStream(try await open(name, partitions: partitions, retention.settings), in: self)
     }
 
     /// Returns all streams, in the order of their names.
     public func list() async throws -> [StreamDescription] {
         try await allTopics().map {
-            StreamDescription(name: $0.name, partitionCount: $0.homes.count, retention: $0.settings.retention)
+            StreamDescription(name: $0.name, partitionCount: $0.homes.count, retention: $0.settings.retention.inEffect)
         }
     }
 

@@ -10,10 +10,13 @@ struct Maintenance {
     /// The pause after an error that no failover explains, so that it does not fill the log.
     private static let errorPause = Duration.seconds(5)
 
+    /// The pause of all moves after one has filled a disk, because each attempt stops the writers for a while.
+    private static let fullDiskPause = Duration.seconds(3600)
+
     let streams: Streams
     let node: Node
     let observations: NodeObservations
-    let former: StreamLog.Handle?
+    let conversion: Conversion
 
     private var isLeading: Bool { streams.coordinator.group.isLedHere }
 
@@ -24,12 +27,12 @@ struct Maintenance {
             tasks.addTask { await finishTransactions() }
             tasks.addTask { await feedActors() }
             tasks.addTask { await movePartitions() }
-            tasks.addTask { await convert() }
+            tasks.addTask { await repeating { try await conversion.step() } }
             // One node compacts one partition at a time, which bounds the memory.
             tasks.addTask { await repeating { try await clean() } }
+            tasks.addTask { await observeTopics() }
             var keptCount = 0
             await repeating {
-                observations.shardCount.store(try await streams.router.shards.count, ordering: .relaxed)
                 for index in try await (0..<streams.router.shards.groupCount).dropFirst(keptCount) {
                     tasks.addTask { await keep(index) }
                     keptCount += 1
@@ -82,6 +85,24 @@ struct Maintenance {
         }
     }
 
+    /// Counts the partitions that have to move, and forgets the surveys of deleted topics.
+    private func observeTopics() async {
+        var known = (revision: 0, shardCount: 0)
+        await repeating {
+            let present = (
+                revision: try await streams.coordinator.describe([]).revision,
+                shardCount: try await streams.router.shards.count
+            )
+            guard present != known else { return }
+            let topics = try await streams.router.topics(nil).values
+            let numbers = Set(topics.map(\.number))
+            observations.misplacedCount.store(
+                topics.reduce(0) { $0 + $1.misplaced(among: present.shardCount).count }, ordering: .relaxed)
+            observations.partitions.withLock { $0 = $0.filter { numbers.contains($0.key.stream) } }
+            known = present
+        }
+    }
+
     private func keep(_ shard: Int) async {
         await repeating { try await ShardKeeper(index: shard, streams: streams, observations: observations).step() }
     }
@@ -89,7 +110,7 @@ struct Maintenance {
     private func clean() async throws {
         for topic in try await streams.router.topics(nil).values where topic.settings.isCompacted {
             for (index, home) in topic.homes.enumerated() where topic.move?.index != index {
-                guard let partition = observations.partitions.withLock({ $0[home]?[topic[index].id] }) else { continue }
+                guard let partition = observations.partitions.withLock({ $0[topic[index].id] }) else { continue }
                 var cleaner = Cleaner(of: topic, index, partition, in: try await streams.router.shard(home))
                 guard cleaner.isDue, cleaner.shard.group.isLedHere else { continue }
                 do {
@@ -100,14 +121,21 @@ struct Maintenance {
     }
 
     private func movePartitions() async {
+        var lackOfRoom: (shardCount: Int, end: ContinuousClock.Instant)?
         await repeating {
-            guard isLeading else { return }
+            guard isLeading, observations.misplacedCount.load(ordering: .relaxed) > 0 else { return }
             let shardCount = try await streams.router.shards.count
+            if let lackOfRoom, lackOfRoom.shardCount == shardCount, .now < lackOfRoom.end { return }
             for topic in try await streams.router.topics(nil).values where !topic.homes.contains(Topic.formerGroup) {
                 do {
                     for index in topic.misplaced(among: shardCount) {
                         try await PartitionMove(of: topic[index], in: streams).run()
                     }
+                } catch let error as LockstepError where error.isDiskNearlyFull {
+                    node.logger.warning(
+                        "a disk lacks the room to move a partition, so the moves pause for an hour",
+                        metadata: ["stream": "\(topic.name)"])
+                    return lackOfRoom = (shardCount, .now + Self.fullDiskPause)
                 } catch  where Self.concernsOnePartition(error) {}
             }
         }
@@ -118,24 +146,12 @@ struct Maintenance {
         error is Retry || error is StreamError || (error as? LockstepError)?.isTransient == true
     }
 
-    private func convert() async {
-        guard let former else { return }
-        let conversion = Conversion(former: former, streams: streams)
-        await repeating {
-            if former.group.isLedHere { try await conversion.run() }
-            if try await conversion.isComplete, former.group.isLedHere { try await node.delete(former.group.id) }
-        }
-    }
-
     private func feedActors() async {
         var feeders: [ActorConsumer.Key: Task<Void, Never>] = [:]
         defer { for task in feeders.values { task.cancel() } }
         await repeating {
             var keys = isLeading ? try await Set(streams.coordinator.actorKeys()) : []
-            do {
-                // The calls that version 0.1.0 has left come first.
-                if let former, !keys.isEmpty { keys.subtract(try await former.busyActors()) }
-            } catch let error as LockstepError where error.code == .groupDeleted {}
+            if !keys.isEmpty { keys.subtract(try await conversion.busyActors()) }
             for key in feeders.keys where !keys.contains(key) { feeders.removeValue(forKey: key)?.cancel() }
             for key in keys where feeders[key] == nil {
                 feeders[key] = Task { await repeating { try await ActorFeeder(key: key, streams: streams).run() } }

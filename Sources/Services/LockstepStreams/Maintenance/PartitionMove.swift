@@ -4,6 +4,9 @@ import LockstepShards
 ///
 /// Every step names the topic's revision, so the steps of a mover that was replaced or has stalled are refused.
 struct PartitionMove {
+    /// The time for which writers wait when they outrun the copy.
+    private static let writersPause = Duration.milliseconds(200)
+
     private let partition: PartitionAddress
     private let streams: Streams
     private let former: StreamLog.Handle?
@@ -26,23 +29,55 @@ struct PartitionMove {
         try await source?.adopt([topic], asShard: home)
         try await target.adopt([topic], asShard: move.target)
 
-        var copy: PartitionCopy?
-        while let offset = try await copy?.isSealed == false
-            ? target.receive(copy, of: moving) : target.receiveLast(copy, of: moving)
-        {
-            if copy?.isAtEnd == true { try await source?.seal(moving) }
-            if let source {
-                copy = try await source.copy(moving, after: offset)
-            } else if let former {
-                copy = try await former.copy(moving.id, after: offset)
-            } else {
-                throw Retry.later
+        if let source {
+            do {
+                try await copy(moving, from: source, to: target)
+            } catch let error as LockstepError where error.code == .overloaded {
+                // The shards then free the copy, and unseal the partition.
+                try await streams.coordinator.cancelMove(in: topic.name, revision: topic.revision)
+                throw error
             }
+        } else {
+            try await convert(moving, to: target)
         }
 
         let arrival = try await target.time()
         let moved = try await streams.coordinator.endMove(in: topic.name, revision: topic.revision, after: arrival)
         try await target.adopt([moved], asShard: move.target)
         try await source?.adopt([moved], asShard: home)
+    }
+
+    private func copy(_ moving: PartitionTarget, from source: StreamShard.Handle, to target: StreamShard.Handle)
+        async throws
+    {
+        var copy: PartitionCopy?
+        var first: (offset: Int, end: Int)?
+        var pauseEnd = ContinuousClock.now
+        while let offset = try await target.receive(copy, of: moving) {
+            if copy?.isAtEnd == true {
+                try await source.seal(moving)
+            } else if let end = copy?.sourceEnd {
+                // Writers may add half of what was copied, so the move copies at most twice the partition's size.
+                let start = first ?? (offset, end)
+                first = start
+                if end - start.end > (offset - start.offset) / 2, .now >= pauseEnd {
+                    try await source.delayWriters(of: moving, by: Self.writersPause)
+                    pauseEnd = .now + Self.writersPause / 2
+                }
+            }
+            copy = try await source.copy(moving, after: offset)
+        }
+    }
+
+    private func convert(_ moving: PartitionTarget, to target: StreamShard.Handle) async throws {
+        guard let former else { throw Retry.later }
+        var next = try await target.receive(nil, of: moving)
+        while let offset = next {
+            let copy = try await former.copy(moving.id, after: offset)
+            next = try await target.receive(copy, of: moving)
+            let ends = try copy.batches.map { try RecordBatch($0.bytes).endOffset }
+            let taken = next ?? .max
+            try await former.dropCopied(ends.filter { $0 <= taken }.map { BatchKey(moving.id, end: $0) })
+        }
     }
 }

@@ -12,15 +12,24 @@ struct ShardKeeper {
 
     func step() async throws {
         let shard = try await streams.router.shard(index)
-        let survey = try await shard.survey()
-        observations.partitions.withLock { $0[index] = Dictionary(zip(survey.ids, survey.partitions)) { $1 } }
-        if shard.group.isLedHere { try await reconcile(shard, survey) }
-        try await Task.sleep(for: Self.pausePerPartition * survey.ids.count)
+        var next: Int? = 0
+        while let first = next {
+            let survey = try await shard.survey(from: first)
+            observations.partitions.withLock { $0.merge(zip(survey.ids, survey.partitions)) { $1 } }
+            if shard.group.isLedHere { try await reconcile(shard, survey) }
+            try await Task.sleep(for: Self.pausePerPartition * survey.ids.count)
+            next = survey.next
+        }
+        observations.surveyedShards.withLock { _ = $0.insert(index) }
     }
 
     /// The coordinator is read after the survey, so anything that it lacks has ended.
     private func reconcile(_ shard: StreamShard.Handle, _ survey: StreamShard.Survey) async throws {
-        let topics = Dictionary(try await streams.router.topics(nil).values.map { ($0.number, $0) }) { $1 }
+        let topics = Dictionary(
+            try await streams.router.topics(nil).values.lazy.filter { survey.revisions[$0.number] != nil }.map {
+                ($0.number, $0)
+            }
+        ) { $1 }
         let lastStamp = try await streams.coordinator.stamp()
         let changed = topics.values.filter { topic in survey.revisions[topic.number].map { $0 < topic.revision } == true
         }

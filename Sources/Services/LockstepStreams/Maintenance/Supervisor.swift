@@ -44,16 +44,23 @@ struct Supervisor {
         ) { $1 }
         openSince = Dictionary(overview.transactions.map { ($0.number, openSince[$0.number] ?? now) }) { $1 }
 
-        let late = overview.members.filter { member in
-            let since = member.delaysRebalance ? start : silentSince[member.id, default: now]
-            return since + .milliseconds(member.sessionTimeout) <= now
+        var silent: [String: [String]] = [:]
+        for member in overview.members {
+            if silentSince[member.id, default: now] + .milliseconds(member.sessionTimeout) <= now {
+                silent[member.group, default: []].append(member.id)
+            } else if let timeout = member.rebalanceTimeout,
+                start + .milliseconds(min(timeout, member.sessionTimeout)) <= now
+            {
+                // The group itself knows the members that delay it.
+                silent[member.group] = silent[member.group] ?? []
+            }
         }
         let abandoned = overview.transactions.filter {
             openSince[$0.number, default: now] + .milliseconds($0.timeout) <= now
         }
         // The next step repeats the calls that fail.
-        await concurrently(Array(Dictionary(grouping: late, by: \.group))) { [coordinator] in
-            try await coordinator.expire($0.value.map(\.id), in: $0.key)
+        await concurrently(Array(silent)) { [coordinator] in
+            try await coordinator.expire($0.value, in: $0.key)
         }
         await concurrently(abandoned) { [coordinator] in try await coordinator.abort($0.number) }
 

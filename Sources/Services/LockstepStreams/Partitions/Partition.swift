@@ -40,10 +40,14 @@ struct Partition: Codable, Sendable {
     }
 
     var phase = Phase.serving
+    /// The time until which writers let a move catch up.
+    var writersWaitUntil: Int?
     /// The first offset that is kept. It may lie inside a batch.
     var start = 0
     /// The offset of the next record.
     var end = 0
+    /// The offset after the last batch that is no marker.
+    var recordsEnd = 0
     /// The size of the batches that are kept.
     var byteCount = 0
     /// The greatest time of all records so far.

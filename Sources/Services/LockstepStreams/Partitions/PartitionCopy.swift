@@ -8,7 +8,8 @@ struct PartitionCopy: Codable, Sendable {
     private(set) var batches: [StoredBatch] = []
     /// True if the source had no further batch.
     private(set) var isAtEnd = true
-    var isSealed = false
+    /// The source's next offset.
+    var sourceEnd = 0
     /// The rest of the partition's state; nil unless this is the last part.
     private(set) var partition: Partition?
     private(set) var producerKeys: [ProducerKey] = []

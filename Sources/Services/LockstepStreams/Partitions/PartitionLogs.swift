@@ -37,6 +37,7 @@ struct PartitionLogs {
             producers[key] = producer
         }
         partition.latestTime = max(partition.latestTime, batch.maxTimestamp)
+        partition.recordsEnd = offset + batch.recordCount
         return (offset, store(append.batch, count: batch.recordCount, in: id, &partition, at: now))
     }
 
@@ -171,12 +172,12 @@ struct PartitionLogs {
     ) -> Int? {
         guard partition.byteCount > 0 else { return nil }
         if let recordsMax = retention.records {
-            partition.start = max(partition.start, partition.end - max(1, recordsMax))
+            partition.start = max(partition.start, partition.recordsEnd - max(1, recordsMax))
         }
         for (key, batch) in batches.summaries[BatchKey.all(of: id, after: trimmedEnds[id] ?? 0)] {
             let expiry = retention.age.map { batch.arrival + $0.wholeMilliseconds }
             let hasExpired = expiry.map { $0 <= now } ?? false
-            let isBeyondSize = retention.isExceeded(byBytes: partition.byteCount) && key.end < partition.end
+            let isBeyondSize = retention.isExceeded(byBytes: partition.byteCount) && key.end < partition.recordsEnd
             guard key.end <= partition.start || isBeyondSize || hasExpired else {
                 return expiry.map { max($0, now + LogLimits.expiryInterval) }
             }

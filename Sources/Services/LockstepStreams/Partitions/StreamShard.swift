@@ -16,12 +16,14 @@ distributed actor StreamShard: ClientAware {
         case revised
     }
 
-    /// The partitions of a shard, with the revision of each topic by its number.
+    /// The partitions of some topics, with the revision of each topic by its number.
     @Wire
     struct Survey: Codable, Sendable {
-        let revisions: [Int: Int]
-        let ids: [PartitionID]
-        let partitions: [Partition]
+        var revisions: [Int: Int] = [:]
+        var ids: [PartitionID] = []
+        var partitions: [Partition] = []
+        /// The number of the topic with which the next survey begins; nil after the last topic.
+        var next: Int?
     }
 
     /// The copies of the topics that have had partitions here, by their numbers.
@@ -51,13 +53,14 @@ distributed actor StreamShard: ClientAware {
             let former = topics[topic.number]
             if let former, former.revision >= topic.revision { continue }
             topics[topic.number] = topic
+            let hasMoveEnded = former?.move != topic.move
             let knownCount = former?.homes.count ?? 0
             for (index, home) in topic.homes.enumerated() {
                 let id = topic[index].id
                 if home == shard {
                     if index >= knownCount, discarded[id] == nil { logs.partitions[id] = Partition() }
-                } else if topic.move != Topic.Move(index: index, target: shard) || logs.partitions[id]?.phase == .sealed
-                {
+                    if hasMoveEnded, logs.partitions[id]?.phase == .sealed { logs.partitions[id]?.phase = .serving }
+                } else if hasMoveEnded || topic.move?.index != index {
                     try remove(id)
                 }
             }
@@ -88,11 +91,20 @@ distributed actor StreamShard: ClientAware {
         if !discarded.isEmpty { try checkingLimits { after(.zero).discard() } }
     }
 
-    @Query distributed func survey() -> Survey {
-        let serving = logs.partitions.filter { $0.value.phase == .serving }
-        return Survey(
-            revisions: Dictionary(topics.map { ($0.key, $0.value.revision) }) { $1 }, ids: serving.map(\.key),
-            partitions: serving.map(\.value))
+    @Query distributed func survey(from first: Int) -> Survey {
+        var survey = Survey()
+        for (number, topic) in topics[first...] {
+            guard survey.ids.count + survey.revisions.count < LogLimits.surveyedEntriesMax else {
+                survey.next = number
+                break
+            }
+            survey.revisions[number] = topic.revision
+            for (id, partition) in logs.partitions[topic[0].id..<topic[.max].id] where partition.phase == .serving {
+                survey.ids.append(id)
+                survey.partitions.append(partition)
+            }
+        }
+        return survey
     }
 
     /// Returns the time of the last update.
@@ -283,8 +295,8 @@ distributed actor StreamShard: ClientAware {
         try checkMove(of: target)
         guard let partition = logs.partitions[target.id], offset <= partition.end else { throw Retry.later }
         var copy = PartitionCopy(of: target.id, after: offset, in: logs.batches)
-        copy.isSealed = partition.phase == .sealed
-        if copy.isAtEnd, copy.isSealed {
+        copy.sourceEnd = partition.end
+        if copy.isAtEnd, partition.phase == .sealed {
             copy.finish(with: partition, Array(logs.producers[ProducerKey.all(of: target.id)]))
         }
         return copy
@@ -310,9 +322,16 @@ distributed actor StreamShard: ClientAware {
         return partition.phase == .arriving ? partition.end : nil
     }
 
-    /// Does the same as ``receive(_:of:)``, also on a full disk, because the partition is sealed and its callers wait.
-    distributed func receiveLast(_ copy: PartitionCopy?, of target: PartitionTarget) throws -> Int? {
-        try receive(copy, of: target)
+    distributed func delayWriters(of target: PartitionTarget, by time: Duration) throws {
+        try checkMove(of: target)
+        logs.partitions[target.id]?.writersWaitUntil = now + time.wholeMilliseconds
+    }
+
+    /// Throws while the writers of a partition should wait. Writers ask first, because even a refused batch would be written to the log.
+    @Query distributed func checkWritable(_ targets: [PartitionTarget], at time: Int) throws {
+        _ = try results(for: targets, count: 0) { _, _, _ in }
+        guard targets.compactMap({ logs.partitions[$0.id]?.writersWaitUntil }).allSatisfy({ $0 <= max(time, now) })
+        else { throw Retry.later }
     }
 
     #if DEBUG

@@ -26,6 +26,18 @@ enum Codec: Int, Codable, Sendable, CaseIterable {
         throw .invalidRecord("it is not \(self), or expands to more than \(Self.decodedBytesMax >> 20) MiB")
     }
 
+    /// Throws for a valid frame that Java's client cannot read. Both formats describe a frame after four bytes of magic.
+    func checkPortable(_ bytes: ArraySlice<UInt8>) throws(StreamError) {
+        guard case let descriptor = Array(bytes.dropFirst(4).prefix(2)), descriptor.count == 2 else { return }
+        let blockIndependence: UInt8 = 1 << 5
+        if self == .lz4, descriptor[0] & blockIndependence == 0 { throw .invalidRecord("its LZ4 blocks are linked") }
+        let singleSegment: UInt8 = 1 << 5
+        let windowOf128MiB: UInt8 = (27 - 10) << 3
+        if self == .zstd, descriptor[0] & singleSegment == 0, descriptor[1] > windowOf128MiB {
+            throw .invalidRecord("its zstd window is above 128 MiB")
+        }
+    }
+
     func compress(_ bytes: ArraySlice<UInt8>) throws(StreamError) -> [UInt8] {
         guard self != .uncompressed else { return Array(bytes) }
         // Snappy has the worst bound of the four.
@@ -119,8 +131,11 @@ enum Codec: Int, Codable, Sendable, CaseIterable {
                 output.baseAddress, output.count, input.baseAddress, input.count, &preferences)
             return LZ4F_isError(size) == 0 ? size : nil
         case .zstd:
-            let size = ZSTD_compress(
-                output.baseAddress, output.count, input.baseAddress, input.count, ZSTD_CLEVEL_DEFAULT)
+            guard let context = ZSTD_createCCtx() else { return nil }
+            defer { ZSTD_freeCCtx(context) }
+            // A producer may have used a longer window than the default, without which its batch could grow many times over.
+            ZSTD_CCtx_setParameter(context, ZSTD_c_enableLongDistanceMatching, 1)
+            let size = ZSTD_compress2(context, output.baseAddress, output.count, input.baseAddress, input.count)
             return ZSTD_isError(size) == 0 ? size : nil
         }
     }

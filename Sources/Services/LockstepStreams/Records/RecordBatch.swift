@@ -113,6 +113,7 @@ package struct RecordBatch {
             throw .invalidRecord("its offsets have gaps")
         }
         let records = try decodedRecords()
+        if isCompressed { try codec?.checkPortable(bytes[Self.headerBytes...]) }
         let times = try check(records, needKeys: settings.isCompacted)
         try settings.check(times, at: now)
 
