@@ -97,7 +97,11 @@ def main():
         floor = client_figures(build_c("rocksdb_floor.c", libraries=["rocksdb"]), folder, seconds=10)
     report.add("RocksDB alone, processor ns for a small write", floor["write"])
     report.add("RocksDB alone, processor ns for reading a megabyte", floor["read"])
-    for measure, reference, goal in [(measure_streams, options.earlier, 0.8), (measure_files, options.earlier, 0.8), (measure_keys, LOCKSTEP, 0.4)]:
+    for measure, reference, goal in [
+        (measure_streams, options.earlier, 0.8),
+        (measure_files, options.earlier, 0.8),
+        (measure_keys, LOCKSTEP, 0.4),
+    ]:
         figures = collections.defaultdict(lambda: collections.defaultdict(list))
         for side, words in options.pairs * [("memory", [reference]), ("disk", [LOCKSTEP, "--on-disk"])]:
             with BuiltStore(*words) as store:

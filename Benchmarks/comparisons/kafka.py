@@ -1,6 +1,7 @@
 """Measures transactions beside an idempotent producer, and the reading of a backlog beside a bare RocksDB reader.
 
-The store has three nodes on this host. librdkafka's mock broker stores nothing, and so shows what the protocol and the client cost. The figures are medians.
+The store has three nodes on this host. librdkafka's mock broker stores nothing, and so shows what the protocol and the client cost.
+The figures are medians.
 """
 
 import functools
@@ -49,7 +50,9 @@ def produce(common, is_transactional, count, seconds):
 
 def ask_store(connection, topic, offset, size):
     """Sends a `Fetch` of version 4 for committed records, and returns the size of the response."""
-    request = struct.pack(f">hhih iiiib ih{len(topic)}s iiqi", 1, 4, 0, 0, -1, 0, 1, size, 1, 1, len(topic), topic.encode(), 1, 0, offset, size)
+    request = struct.pack(
+        f">hhih iiiib ih{len(topic)}s iiqi", 1, 4, 0, 0, -1, 0, 1, size, 1, 1, len(topic), topic.encode(), 1, 0, offset, size
+    )
     connection.sendall(struct.pack(">i", len(request)) + request)
     return int.from_bytes(connection.recv(4, socket.MSG_WAITALL))
 
@@ -89,7 +92,7 @@ def main():
 
     def compare(name, goal, **sides):
         rounds = [[measure() for measure in sides.values()] for _ in range(ROUNDS)]
-        for side, figures in zip(sides, zip(*rounds)):
+        for side, figures in zip(sides, zip(*rounds, strict=False), strict=False):
             report.add(f"{name}, {side}", statistics.median(figures))
         reference, measured = sides
         if goal:
@@ -97,9 +100,18 @@ def main():
 
     with KafkaStore() as store:
         mock = {"test.mock.num.brokers": 1, "log_level": 0}
-        for name, common, count, goal in [("store", settings(store), 100, 0.7), ("mock", mock, 100, None), ("store", settings(store), 10_000, None)]:
+        for name, common, count, goal in [
+            ("store", settings(store), 100, 0.7),
+            ("mock", mock, 100, None),
+            ("store", settings(store), 10_000, None),
+        ]:
             rate = functools.partial(produce, common, count=count, seconds=options.seconds)
-            compare(f"{name}, records a second, {count} at a time", goal, idempotent=lambda: rate(False), transactions=lambda: rate(True))
+            compare(
+                f"{name}, records a second, {count} at a time",
+                goal,
+                idempotent=functools.partial(rate, False),
+                transactions=functools.partial(rate, True),
+            )
         for batch_bytes in [1_000_000, 16_000, 2000]:
             compare_backlogs(store, batch_bytes, compare)
     report.finish(options.json)

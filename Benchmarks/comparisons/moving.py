@@ -1,4 +1,4 @@
-"""Measures what a team meets that moves from Valkey: the memory of small values, an import, a restart, and the growth of each command's cost."""
+"""Measures a move from Valkey: the memory of small values, an import, a restart, and the growth of each command's cost."""
 
 import os
 import time
@@ -19,18 +19,23 @@ KINDS = {
     "set of 20 numbers": lambda n: ["SADD", f"u:{n}", *range(n, n + 20)],
     "stream entry": lambda n: ["XADD", "s", "*", "sensor", n % 10, "value", n, "unit", "c"],
 }
-FILL = "RPUSH l #; HSET h # 1; HEXPIRE h 9999 FIELDS 1 #; SADD s m#; ZADD z # #; ZADD lex 0 #; XADD x # a b; APPEND t 0123456789; SET k# 1 EX 9999; GEOADD g 1.# 1.# #"
-# The commands whose documented cost is constant or logarithmic in the size of a value or of the database. `+` joins commands that undo each other.
-STEADY = """GET k1; SET k1 1 EX 9999; INCR k2; STRLEN t; GETRANGE t 1 5; SETRANGE t 1 a; APPEND t a; GETBIT t 9; SETBIT t 9 1; BITCOUNT t 0 1; BITPOS t 1;
-    BITFIELD t INCRBY u8 0 1; EXISTS l; TYPE h; TTL z; EXPIRE z 9999 + PERSIST z; RENAME h r + RENAME r h; RENAME t r + RENAME r t; DBSIZE; RANDOMKEY; SCAN 0;
-    MEMORY USAGE z; SWAPDB 0 1 + SWAPDB 0 1; SELECT 2 + SET a 1 + FLUSHDB + SELECT 0; LLEN l; LINDEX l -1; LRANGE l 0 5; LPUSH l a + LPOP l; RPUSH l a + RPOP l; LSET l 0 1; LPOS l 1; LPUSH l a + LREM l 1 a;
-    LINSERT l BEFORE 1 a + LTRIM l 1 -1; LMOVE l l LEFT RIGHT; HGET h 1; HMGET h 1 2; HLEN h; HEXISTS h 1; HSTRLEN h 1; HSET h a 1 + HDEL h a; HINCRBY h 1 1;
-    HRANDFIELD h 3; HSCAN h 0; HTTL h FIELDS 1 1; HEXPIRE h 9999 FIELDS 1 2; SCARD s; SISMEMBER s m1; SADD s a + SREM s a; SRANDMEMBER s 3; SSCAN s 0;
-    SMOVE s r m1 + SMOVE r s m1; SINTER s few; SDIFF few s; SINTERCARD 2 s s LIMIT 3; SINTERSTORE out few s; SADD s a + SPOP s; ZCARD z; ZSCORE z 1; ZRANK z 5; ZCOUNT z 0 +inf;
-    ZINCRBY z 1 1; ZADD z 0 a + ZREM z a; ZADD z 0 a + ZPOPMIN z; ZADD z 0 a + ZREMRANGEBYSCORE z 0 0; ZRANGE z 0 5; ZREVRANGEBYSCORE z +inf 0 LIMIT 0 5;
-    ZRANGEBYLEX lex [1 [9 LIMIT 0 5; ZLEXCOUNT lex [1 [9; ZRANDMEMBER z 3; ZSCAN z 0; ZRANGESTORE out z 0 5; ZINTER 2 z few; ZDIFF 2 few z; ZINTERCARD 2 z z LIMIT 3;
-    GEOPOS g 1; GEODIST g 1 2; GEOSEARCH g FROMMEMBER 1 BYRADIUS 1 m; GEOSEARCH g FROMMEMBER 1 BYRADIUS 999 km COUNT 3 ANY; XLEN x; XRANGE x 2 999999 COUNT 5;
-    XREVRANGE x 999999 0 COUNT 5; XREAD COUNT 5 STREAMS x 0; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g; XPENDING x g; XPENDING x g 0 999999 5 idle;
+FILL = """RPUSH l #; HSET h # 1; HEXPIRE h 9999 FIELDS 1 #; SADD s m#; ZADD z # #; ZADD lex 0 #; XADD x # a b; APPEND t 0123456789;
+    SET k# 1 EX 9999; GEOADD g 1.# 1.# #"""
+# The commands whose documented cost is constant or logarithmic in the size of a value or of the database.
+# `+` joins commands that undo each other.
+STEADY = """GET k1; SET k1 1 EX 9999; INCR k2; STRLEN t; GETRANGE t 1 5; SETRANGE t 1 a; APPEND t a; GETBIT t 9; SETBIT t 9 1;
+    BITCOUNT t 0 1; BITPOS t 1; BITFIELD t INCRBY u8 0 1; EXISTS l; TYPE h; TTL z; EXPIRE z 9999 + PERSIST z; RENAME h r + RENAME r h;
+    RENAME t r + RENAME r t; DBSIZE; RANDOMKEY; SCAN 0; MEMORY USAGE z; SWAPDB 0 1 + SWAPDB 0 1; SELECT 2 + SET a 1 + FLUSHDB + SELECT 0;
+    LLEN l; LINDEX l -1; LRANGE l 0 5; LPUSH l a + LPOP l; RPUSH l a + RPOP l; LSET l 0 1; LPOS l 1; LPUSH l a + LREM l 1 a;
+    LINSERT l BEFORE 1 a + LTRIM l 1 -1; LMOVE l l LEFT RIGHT; HGET h 1; HMGET h 1 2; HLEN h; HEXISTS h 1; HSTRLEN h 1;
+    HSET h a 1 + HDEL h a; HINCRBY h 1 1; HRANDFIELD h 3; HSCAN h 0; HTTL h FIELDS 1 1; HEXPIRE h 9999 FIELDS 1 2; SCARD s; SISMEMBER s m1;
+    SADD s a + SREM s a; SRANDMEMBER s 3; SSCAN s 0; SMOVE s r m1 + SMOVE r s m1; SINTER s few; SDIFF few s; SINTERCARD 2 s s LIMIT 3;
+    SINTERSTORE out few s; SADD s a + SPOP s; ZCARD z; ZSCORE z 1; ZRANK z 5; ZCOUNT z 0 +inf; ZINCRBY z 1 1; ZADD z 0 a + ZREM z a;
+    ZADD z 0 a + ZPOPMIN z; ZADD z 0 a + ZREMRANGEBYSCORE z 0 0; ZRANGE z 0 5; ZREVRANGEBYSCORE z +inf 0 LIMIT 0 5;
+    ZRANGEBYLEX lex [1 [9 LIMIT 0 5; ZLEXCOUNT lex [1 [9; ZRANDMEMBER z 3; ZSCAN z 0; ZRANGESTORE out z 0 5; ZINTER 2 z few; ZDIFF 2 few z;
+    ZINTERCARD 2 z z LIMIT 3; GEOPOS g 1; GEODIST g 1 2; GEOSEARCH g FROMMEMBER 1 BYRADIUS 1 m;
+    GEOSEARCH g FROMMEMBER 1 BYRADIUS 999 km COUNT 3 ANY; XLEN x; XRANGE x 2 999999 COUNT 5; XREVRANGE x 999999 0 COUNT 5;
+    XREAD COUNT 5 STREAMS x 0; XINFO STREAM x; XINFO GROUPS x; XINFO CONSUMERS x g; XPENDING x g; XPENDING x g 0 999999 5 idle;
     XCLAIM x g c 0 5; XAUTOCLAIM x g c 0 0 COUNT 5; XREADGROUP GROUP g c COUNT 5 STREAMS x 0; XACK x g 1; XDEL x 1; XADD x MINID 0 * a b"""
 SIZES = (10, 100_000)
 # The growth between these sizes, as a multiple of Valkey's growth, from which a command is listed.
@@ -100,7 +105,9 @@ def growth_of_commands(port):
 
 def main():
     parser = option_parser("moving", __doc__, seconds=None)
-    parser.add_argument("--values", type=positive(int), default=1_000_000, help="the number of keys; a quarter of it for the memory of each kind")
+    parser.add_argument(
+        "--values", type=positive(int), default=1_000_000, help="the number of keys; a quarter of it for the memory of each kind"
+    )
     options = parser.parse_args()
     report = Report()
     for name, command in KINDS.items():

@@ -31,7 +31,7 @@ def test_a_mapped_file_can_be_replaced_but_not_changed_in_place(folders):
     ours, theirs = (folder / "a.npy" for folder in folders)
     theirs.write_bytes(b"old")
     with mapped(ours) as mapping:
-        for change in [lambda: open(theirs, "r+b"), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
+        for change in [lambda: open(theirs, "r+b").close(), lambda: os.truncate(theirs, 1), lambda: theirs.write_bytes(b"new")]:
             with pytest.raises(OSError) as refusal:
                 change()
             assert refusal.value.errno == errno.ETXTBSY
@@ -148,7 +148,7 @@ def test_a_mapping_shows_no_stale_page_of_a_file_whose_writer_came_during_a_lost
         fcntl.flock(holder, fcntl.LOCK_EX)
         with cluster.processes[lost].stopped(), open(other / "lock") as waiter:
             fcntl.flock(waiter, fcntl.LOCK_EX)
-            writer = open(other / "a.npy", "r+b")
+            writer = (other / "a.npy").open("r+b")
         with writer:
             until(lambda: contents() is None, "the mapping has no page")
             writer.write(b"new")

@@ -64,7 +64,7 @@ class DiskStore(KafkaStore):
         return float(re.search(rf'^lockstep_{name}{{.*group="store/0".*}} (.+)', text, re.MULTILINE)[1])
 
     def metric(self, name):
-        """Returns a present metric of the first shard on the first node. That takes an update, because a node may repeat its last report."""
+        """Returns a present metric of shard 0 on node 0. That takes an update, because a node may repeat its last report."""
         updates = self.last_metric("updates_total")
         with contextlib.closing(self.connect(0)) as call:
             call("DEL", "absent")
@@ -87,7 +87,11 @@ class DiskStore(KafkaStore):
         self.start(node)
 
     def wait_for_replicas(self):
-        until(lambda: all(get_page(LOOPBACK, port, "/health/ready")[0] == 200 for port in self.monitoring_ports), "all nodes are ready", seconds=600)
+        until(
+            lambda: all(get_page(LOOPBACK, port, "/health/ready")[0] == 200 for port in self.monitoring_ports),
+            "all nodes are ready",
+            seconds=600,
+        )
 
     @contextlib.contextmanager
     def mounted(self):
@@ -128,7 +132,9 @@ class DiskStore(KafkaStore):
             for megabyte in range(megabytes):
                 with open(folder / str(megabyte // 100), "rb") as file:
                     assert os.pread(file.fileno(), MB, megabyte % 100 * MB) == noise(megabyte, MB)
-        with contextlib.closing(kafka.Consumer({"bootstrap.servers": self.brokers[2], "group.id": "check", "fetch.queue.backoff.ms": 10})) as consumer:
+        with contextlib.closing(
+            kafka.Consumer({"bootstrap.servers": self.brokers[2], "group.id": "check", "fetch.queue.backoff.ms": 10})
+        ) as consumer:
             consumer.assign([kafka.TopicPartition("events", 0, 0)])
             for number in range(megabytes * EACH):
                 assert consumer.poll(60).value() == noise(number)

@@ -36,7 +36,7 @@ def test_randomkey_is_fair_to_the_keys_of_a_hash_tag(store):
     call = store.connect(0)
     add_keys(call, "{tag}", count=100)
     draws = collections.Counter(call("RANDOMKEY") for _ in range(10_000))
-    assert len(draws) == 100 and 30 < min(draws.values()) and max(draws.values()) < 200
+    assert len(draws) == 100 and min(draws.values()) > 30 and max(draws.values()) < 200
 
 
 def test_a_sweep_reads_each_deadline_of_a_hash_tag_a_few_times_at_most(store):
@@ -70,7 +70,12 @@ def test_flushdb_removes_its_deadlines_in_many_updates_and_keeps_those_of_new_ke
     updates, entries = store.metric("updates_total"), store.metric("entries")
     assert call("FLUSHDB") == "OK" and call("DBSIZE") == 0
     add_keys(call, "key", "EX", 9000, count=10)
-    until(lambda: store.last_metric("entries") == entries - 2 * (KEYS - 10), "the keys and their deadlines are gone", seconds=120, interval=0.5)
+    until(
+        lambda: store.last_metric("entries") == entries - 2 * (KEYS - 10),
+        "the keys and their deadlines are gone",
+        seconds=120,
+        interval=0.5,
+    )
     assert store.metric("updates_total") - updates > 40
 
 

@@ -65,7 +65,12 @@ def count_pieces(path, compared_from):
 
 
 def count_records(store, compared_from):
-    settings = {"bootstrap.servers": random.choice(store.brokers), "group.id": "check", "fetch.wait.max.ms": 10, "fetch.queue.backoff.ms": 10}
+    settings = {
+        "bootstrap.servers": random.choice(store.brokers),
+        "group.id": "check",
+        "fetch.wait.max.ms": 10,
+        "fetch.queue.backoff.ms": 10,
+    }
     partition = kafka.TopicPartition("events", 0, compared_from)
     with contextlib.closing(kafka.Consumer(settings)) as consumer:
         _, end = consumer.get_watermark_offsets(partition, timeout=60)

@@ -50,7 +50,10 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(opti
         print(f"A join takes {join:.1f} s, and a plain copy {time.monotonic() - began:.1f} s.")
         shutil.rmtree(store.path("copy"))
         for node in NODES:
-            run_lockstep(f"log restore {store.path('backup')} --to {store.path(node)} --cluster {store.cluster} --name node-{node} --id 7", timeout=900)
+            run_lockstep(
+                f"log restore {store.path('backup')} --to {store.path(node)} --cluster {store.cluster} --name node-{node} --id 7",
+                timeout=900,
+            )
         store.start_all()
         store.check(share)
 
@@ -70,7 +73,11 @@ def test_a_transfer_resumes_after_a_restart_of_the_newcomer():
     with DiskStore() as store:
         store.write_keys(range(1000))
         store.replace_disk(2)
-        until(lambda: sum(file.stat().st_size for file in store.path(2).glob("database-*")) > 700 * MB, "most files have arrived", interval=0.01)
+        until(
+            lambda: sum(file.stat().st_size for file in store.path(2).glob("database-*")) > 700 * MB,
+            "most files have arrived",
+            interval=0.01,
+        )
         store.kill(2)
         store.start_all()
         assert store.figure("io", "wchar", nodes=[2]) < 700 * MB
@@ -215,7 +222,7 @@ def small_disks(processes):
 def test_a_compaction_leaves_no_dead_copy_on_a_tight_disk(small_disks):
     call = small_disks.connect(0)
     for megabyte in range(240):
-        until(lambda: set_small_keys(call, megabyte) == "OK", "the write is accepted")
+        until(lambda megabyte=megabyte: set_small_keys(call, megabyte) == "OK", "the write is accepted")
 
 
 @pytest.mark.root

@@ -35,7 +35,11 @@ class Shelves:
         self.data = folder / "data"
         self.data.mkdir()
         self.cluster = f"shelf-{uuid.uuid4().hex[:12]}"
-        self.settings = {"LOCKSTEP_CLUSTER": self.cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5)}
+        self.settings = {
+            "LOCKSTEP_CLUSTER": self.cluster,
+            "LOCKSTEP_EXPECTING": "3",
+            "LOCKSTEP_MEMORY_LIMIT_BYTES": str(CONTAINER * 4 // 5),
+        }
         # The process that prints a backtrace would keep the pipes of a killed node open.
         self.settings["SWIFT_BACKTRACE"] = "enable=no"
         self.addresses = {}
@@ -113,7 +117,19 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shel
     print(f"A join takes {join:.1f} s, and a plain copy {time.monotonic() - began:.1f} s.")
     shutil.rmtree(shelves.data)
     for name in NAMES:
-        run_lockstep("log restore", tmp_path / "backup", "--to", shelves.data / name, "--cluster", shelves.cluster, "--name", name, "--id", 7, timeout=900)
+        run_lockstep(
+            "log restore",
+            tmp_path / "backup",
+            "--to",
+            shelves.data / name,
+            "--cluster",
+            shelves.cluster,
+            "--name",
+            name,
+            "--id",
+            7,
+            timeout=900,
+        )
     shelves.start()
     assert shelves.check(keys) == keys
 
@@ -137,7 +153,7 @@ def test_a_node_ends_cleanly_while_it_closes_its_database(shelves):
 @pytest.mark.root
 @pytest.mark.isolated
 def test_a_promoted_mirror_has_all_rows_although_its_disk_was_full(shelves, processes, tmp_path):
-    shelves.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3))}
+    shelves.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3), strict=False)}
     seeds = ",".join(shelves.addresses.values())
     common = {"LOCKSTEP_CLUSTER": shelves.cluster, "LOCKSTEP_SEEDS": seeds, "LOCKSTEP_SECURITY": "plaintext"}
     shelves.settings |= common | {"LOCKSTEP_FABRIC": "tcp", "LOCKSTEP_MIRROR": "no-fence"}

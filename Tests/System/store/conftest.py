@@ -26,7 +26,19 @@ def start_peer(suites, processes, tmp_path):
 
     def start(*options, server="valkey-9"):
         [port] = free_ports(1)
-        command = [suites / SERVERS[server], "--port", port, "--bind", LOOPBACK, "--dir", tmp_path, "--save", "", "--repl-diskless-sync-delay", 0]
+        command = [
+            suites / SERVERS[server],
+            "--port",
+            port,
+            "--bind",
+            LOOPBACK,
+            "--dir",
+            tmp_path,
+            "--save",
+            "",
+            "--repl-diskless-sync-delay",
+            0,
+        ]
         process = processes.start([*command, *options], log=tmp_path / f"{port}.log")
         connection = connect_when_serving(port)
         connection.port = port

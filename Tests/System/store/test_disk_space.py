@@ -22,7 +22,7 @@ class SmallStore(Store):
 
     def __init__(self, sizes, *options):
         super().__init__(*options)
-        for node, size in zip(NODES, sizes):
+        for node, size in zip(NODES, sizes, strict=False):
             self.path(node).mkdir()
             run(f"mount -t tmpfs -o size={size}m tmpfs", self.path(node))
 

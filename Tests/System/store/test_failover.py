@@ -21,8 +21,15 @@ def primary(store, asked=0):
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP], ids=lambda fault: fault.name)
 def test_sentinel_clients_of_four_languages_outlast_each_node(fault, processes, tmp_path):
-    run("go build -o", tmp_path / "count", CLIENTS / "count.go", settings={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}, timeout=300)
-    programs = {"python": [sys.executable, CLIENTS / "count.py"], "ruby": ["ruby", CLIENTS / "count.rb"], "php": ["php", CLIENTS / "count.php"], "go": [tmp_path / "count"]}
+    run(
+        "go build -o", tmp_path / "count", CLIENTS / "count.go", settings={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}, timeout=300
+    )
+    programs = {
+        "python": [sys.executable, CLIENTS / "count.py"],
+        "ruby": ["ruby", CLIENTS / "count.rb"],
+        "php": ["php", CLIENTS / "count.php"],
+        "go": [tmp_path / "count"],
+    }
 
     def await_all(call):
         until(lambda: isinstance(call("DEL", *programs), int))
@@ -38,7 +45,7 @@ def test_sentinel_clients_of_four_languages_outlast_each_node(fault, processes, 
             store.processes[victim].send_signal(fault)
             other = (victim + 1) % len(NODES)
             store.connect(other)("SET", "a", 1)
-            until(lambda: primary(store, other) != victim)
+            until(lambda other=other: primary(store, other) != victim)
             await_all(store.connect(other))
             store.kill(victim)
             store.start_all()

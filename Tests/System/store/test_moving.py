@@ -30,10 +30,25 @@ def fill(call):
     for database, elements in enumerate(groups):
         call("SELECT", database)
         pairs = [word for number, element in enumerate(elements) for word in (number / 3, element)]
-        commands = [("RPUSH", "list", *elements), ("SADD", "set", *elements), ("HSET", "hash", *pairs), ("ZADD", "zset", *pairs, "-inf", "low")]
-        commands += [("MSET", *pairs[:40]), ("PEXPIREAT", "list", FAR), ("PFADD", "log", *elements), ("XGROUP", "CREATE", "empty", "g", "$", "MKSTREAM")]
-        commands += [("XADD", "stream", f"{1 + number // 3}-{number % 3}", f"f{number % 50 // 49}", element) for number, element in enumerate(elements)]
-        commands += [line.split() for line in ["XGROUP CREATE stream g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS stream >", "XDEL stream 1-1"]]
+        commands = [
+            ("RPUSH", "list", *elements),
+            ("SADD", "set", *elements),
+            ("HSET", "hash", *pairs),
+            ("ZADD", "zset", *pairs, "-inf", "low"),
+        ]
+        commands += [
+            ("MSET", *pairs[:40]),
+            ("PEXPIREAT", "list", FAR),
+            ("PFADD", "log", *elements),
+            ("XGROUP", "CREATE", "empty", "g", "$", "MKSTREAM"),
+        ]
+        commands += [
+            ("XADD", "stream", f"{1 + number // 3}-{number % 3}", f"f{number % 50 // 49}", element)
+            for number, element in enumerate(elements)
+        ]
+        commands += [
+            line.split() for line in ["XGROUP CREATE stream g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS stream >", "XDEL stream 1-1"]
+        ]
         call.send(*commands)
         assert not any(str(call.read()).startswith("ERR") for _ in commands)
     call("SELECT", 0)
@@ -57,7 +72,7 @@ def contents(call):
             case "hash":
                 words = call("HGETALL", key)
                 deadlines = call("HPEXPIRETIME", key, "FIELDS", len(words) // 2, *words[::2])
-                return set(zip(words[::2], words[1::2], deadlines if isinstance(deadlines, list) else itertools.repeat(-1)))
+                return set(zip(words[::2], words[1::2], deadlines if isinstance(deadlines, list) else itertools.repeat(-1), strict=False))
         return call("XRANGE", key, "-", "+"), [call("XPENDING", key, group[1]) for group in call("XINFO", "GROUPS", key)]
 
     found = {}
@@ -263,7 +278,7 @@ def test_celery_moves_to_the_store_outlasts_each_node_and_moves_back(valkey, sta
 
     def await_results():
         for number in list(tasks):
-            until(lambda: has_result(number), f"task {number} has its result")
+            until(lambda number=number: has_result(number), f"task {number} has its result")
 
     def stop(worker):
         worker.terminate()

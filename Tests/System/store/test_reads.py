@@ -101,7 +101,9 @@ class Checker:
             self._disorders.append((chain, values))
 
     def check(self):
-        disorders = [f"A read sees a pipeline as {values}." for chain, values in self._disorders if max(values) <= self._whole_rounds[chain]]
+        disorders = [
+            f"A read sees a pipeline as {values}." for chain, values in self._disorders if max(values) <= self._whole_rounds[chain]
+        ]
         assert not self.violations + disorders
         assert min(self.counts[kind] for kind in ["reads", "writes", "pipelines"]) >= 20, f"Too little progress: {self.counts}"
 

@@ -38,11 +38,27 @@ def test_a_user_reaches_a_foreign_key_in_no_way_also_after_a_restart_and_a_resiz
         assert shop("AUTH", "shop", "old") == listener("AUTH", "shop", "new") == "OK"
         listener("PSUBSCRIBE", "*")
         admin("SET", "{shop:a}", "private")
-        assert replies(shop, "RPUSH shop:a a; SET {shop:a} 1; LLEN shop:a; GET {shop:a}")[1::2] == ["NOPERM No permissions to access a key"] * 2
+        assert (
+            replies(shop, "RPUSH shop:a a; SET {shop:a} 1; LLEN shop:a; GET {shop:a}")[1::2]
+            == ["NOPERM No permissions to access a key"] * 2
+        )
         assert listener.read()[2:] == [b"__keyspace@0__:shop:a", b"rpush"]
-        for text in ["SORT shop:a GET {shop:*}", "SORT shop:a BY *", "SORT shop:a STORE b", "COPY {shop:a} shop:b", "MONITOR", "SYNC", "FLUSHALL", "MULTI; GET b; EXEC"]:
+        for text in [
+            "SORT shop:a GET {shop:*}",
+            "SORT shop:a BY *",
+            "SORT shop:a STORE b",
+            "COPY {shop:a} shop:b",
+            "MONITOR",
+            "SYNC",
+            "FLUSHALL",
+            "MULTI; GET b; EXEC",
+        ]:
             assert "NOPERM" in str(replies(shop, text))
-        for text in ["FCALL fetch 1 shop:a {shop:a}", "EVAL_RO return(redis.call('GET','{shop:a}')) 1 shop:a", "MULTI; FCALL fetch 1 shop:a {shop:a}; EXEC"]:
+        for text in [
+            "FCALL fetch 1 shop:a {shop:a}",
+            "EVAL_RO return(redis.call('GET','{shop:a}')) 1 shop:a",
+            "MULTI; FCALL fetch 1 shop:a {shop:a}; EXEC",
+        ]:
             assert "ACL failure" in str(replies(shop, text))
         assert admin("FCALL", "fetch", 1, "shop:a", "{shop:a}") == b"private"
         admin("ACL", "DELUSER", "shop")
@@ -52,12 +68,13 @@ def test_a_user_reaches_a_foreign_key_in_no_way_also_after_a_restart_and_a_resiz
 
 @pytest.mark.parametrize("shards", [1, 4])
 def test_the_notifications_are_those_of_valkey(shards, valkey):
-    session = """SET a 1; SET a 2 EX 99; PERSIST a; INCR a; APPEND a 1; GETEX a EX 99; RENAME a b; COPY b c; MOVE c 1; EXPIRE b 0; MSET a 1 b 2;
-        SETEX a 99 1; MSETEX 1 a 1 EX 99; GETDEL a; SETBIT a 1 1; BITOP NOT b a; DEL a b; RPUSH l 1 2 3 4; LSET l 0 1; LTRIM l 0 -1; LMOVE l m LEFT RIGHT;
-        RPOPLPUSH l m; SORT m STORE n; BLPOP l m 0; LMPOP 1 l RIGHT; HSET h a 1; HSET h a 1; HINCRBY h b 1; HEXPIRE h 99 FIELDS 1 a; HPERSIST h FIELDS 1 a;
-        HDEL h a b; SADD s 1 2; SADD s 1; SMOVE s t 1; SUNIONSTORE u s t; SINTERSTORE u s t; SPOP s; ZADD z 1 a 2 b; ZINCRBY z 1 a; ZPOPMIN z;
-        ZREMRANGEBYRANK z 0 -1; XADD x 1 a b; XADD x MAXLEN 1 2 a b; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >; XGROUP SETID x g 0;
-        XGROUP DELCONSUMER x g c; XGROUP DESTROY x g; XDEL x 2; PFADD p 1; EVAL redis.call('SET',KEYS[1],1) 1 e; FLUSHALL; SET end 1 PX 500"""
+    session = """SET a 1; SET a 2 EX 99; PERSIST a; INCR a; APPEND a 1; GETEX a EX 99; RENAME a b; COPY b c; MOVE c 1; EXPIRE b 0;
+        MSET a 1 b 2; SETEX a 99 1; MSETEX 1 a 1 EX 99; GETDEL a; SETBIT a 1 1; BITOP NOT b a; DEL a b; RPUSH l 1 2 3 4; LSET l 0 1;
+        LTRIM l 0 -1; LMOVE l m LEFT RIGHT; RPOPLPUSH l m; SORT m STORE n; BLPOP l m 0; LMPOP 1 l RIGHT; HSET h a 1; HSET h a 1;
+        HINCRBY h b 1; HEXPIRE h 99 FIELDS 1 a; HPERSIST h FIELDS 1 a; HDEL h a b; SADD s 1 2; SADD s 1; SMOVE s t 1; SUNIONSTORE u s t;
+        SINTERSTORE u s t; SPOP s; ZADD z 1 a 2 b; ZINCRBY z 1 a; ZPOPMIN z; ZREMRANGEBYRANK z 0 -1; XADD x 1 a b; XADD x MAXLEN 1 2 a b;
+        XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >; XGROUP SETID x g 0; XGROUP DELCONSUMER x g c; XGROUP DESTROY x g; XDEL x 2;
+        PFADD p 1; EVAL redis.call('SET',KEYS[1],1) 1 e; FLUSHALL; SET end 1 PX 500"""
 
     def events(call, listener):
         call("CONFIG", "SET", "notify-keyspace-events", "KAn")
@@ -102,12 +119,21 @@ def test_statistics_the_slow_log_and_a_monitor_see_each_path_of_a_command():
         replies(call, "CONFIG RESETSTAT; SET a x; INCR a; GET a; MULTI; GET b; EXEC; NONSENSE")
         for text in ["GET a", "MGET a b", "LLEN a"]:
             replies(call, text)
-        assert [figure(call, name) for name in ["keyspace_hits", "keyspace_misses", "cmdstat_get:calls", "total_error_replies"]] == [4, 2, 3, 3]
+        assert [figure(call, name) for name in ["keyspace_hits", "keyspace_misses", "cmdstat_get:calls", "total_error_replies"]] == [
+            4,
+            2,
+            3,
+            3,
+        ]
         call("EVAL", "for n = 1, 3e7 do end", 0)
         assert call("SLOWLOG", "GET", 1)[0][3][0] == b"EVAL"
         monitor("MONITOR")
         replies(call, "GET a; AUTH user secret; SET a é")
-        assert [monitor.read().split("] ")[1] for _ in range(3)] == ['"GET" "a"', '"AUTH" "(redacted)" "(redacted)"', r'"SET" "a" "\xc3\xa9"']
+        assert [monitor.read().split("] ")[1] for _ in range(3)] == [
+            '"GET" "a"',
+            '"AUTH" "(redacted)" "(redacted)"',
+            r'"SET" "a" "\xc3\xa9"',
+        ]
 
 
 def test_the_exporter_of_debian_finds_the_usual_metrics(suites, processes):
@@ -118,7 +144,16 @@ def test_the_exporter_of_debian_finds_the_usual_metrics(suites, processes):
         processes.start([suites / "exporter/usr/bin/prometheus-redis-exporter", *options], log=store.path("exporter.log"))
         until(lambda: is_open(port))
         page = get_page(LOOPBACK, port, "/metrics")[1]
-        names = ["up 1", "keyspace_hits_total 1", "expired_keys_total", "evicted_keys_total", 'commands_total{cmd="set"} 1', 'errors_total{err="ERR"}', "slowlog_length", "net_input_bytes_total"]
+        names = [
+            "up 1",
+            "keyspace_hits_total 1",
+            "expired_keys_total",
+            "evicted_keys_total",
+            'commands_total{cmd="set"} 1',
+            'errors_total{err="ERR"}',
+            "slowlog_length",
+            "net_input_bytes_total",
+        ]
         assert [name for name in names if f"\nredis_{name}" not in page] == []
 
 
@@ -176,7 +211,9 @@ def test_scripts_make_a_snapshot_due_although_they_write_almost_nothing():
 
 @pytest.mark.quick
 def test_a_library_is_not_taken_for_a_script_nor_loaded_for_long_nor_dropped_by_an_import(tmp_path):
-    library = "#!lua" + " " * 200 + "name=l\nredis.register_function{function_name='f', flags={'no-writes'}, callback=function() return 7 end}"
+    library = (
+        "#!lua" + " " * 200 + "name=l\nredis.register_function{function_name='f', flags={'no-writes'}, callback=function() return 7 end}"
+    )
     with Store() as store:
         call = store.connect(0)
         assert "timeout" in call("FUNCTION", "LOAD", library + " for n = 1, 3e7 do end")

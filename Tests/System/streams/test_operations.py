@@ -85,7 +85,9 @@ def test_a_dead_node_shows_as_a_missing_replica_and_only_its_leaders_move():
         assert [each.leader for each in before].count(before[0].leader) == 10
         store.kill(2)
         until(lambda: {(len(each.replicas), len(each.isrs)) for each in partitions_of(store, "a")} == {(3, 2)})
-        assert all(old.leader == new.leader or old.leader not in new.isrs for old, new in zip(before, partitions_of(store, "a")))
+        assert all(
+            old.leader == new.leader or old.leader not in new.isrs for old, new in zip(before, partitions_of(store, "a"), strict=False)
+        )
 
 
 def test_a_hundred_idle_consumers_write_nothing():
@@ -99,7 +101,10 @@ def test_a_hundred_idle_consumers_write_nothing():
 
     with KafkaStore() as store, contextlib.ExitStack() as stack:
         create(store, "a", 5)
-        consumers = [confluent.Consumer(settings(store, group_id=number % 20, session_timeout_ms=6000, heartbeat_interval_ms=1000)) for number in range(100)]
+        consumers = [
+            confluent.Consumer(settings(store, group_id=number % 20, session_timeout_ms=6000, heartbeat_interval_ms=1000))
+            for number in range(100)
+        ]
         for consumer in consumers:
             stack.callback(consumer.close)
             consumer.subscribe(["a"])
@@ -120,7 +125,9 @@ def test_the_metrics_have_a_group_behind_many_topics_and_follow_a_resize():
         for topic in "ac":
             create(store, topic, 100)
             assert not write(store, topic, ((str(number), "") for number in range(1000)))
-        tools.alter_consumer_group_offsets([confluent.ConsumerGroupTopicPartitions("g", [confluent.TopicPartition("c", 0, 0)])])["g"].result(60)
+        tools.alter_consumer_group_offsets([confluent.ConsumerGroupTopicPartitions("g", [confluent.TopicPartition("c", 0, 0)])])[
+            "g"
+        ].result(60)
         until(lambda: values(store, "consumer_lag_records") == [1000])
         run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
         until(moving)
@@ -214,4 +221,4 @@ def test_a_move_ends_although_its_writers_are_faster():
             writers.enter_context(repeating(lambda: write(store, "moves", [(None, noise)] * 1000), pause=0))
         run_lockstep("shards resize streams.partitions --to 2 --cluster", store.cluster)
         for count in [1, 0]:
-            until(lambda: values(store, "stream_moving_partitions") == [count])
+            until(lambda count=count: values(store, "stream_moving_partitions") == [count])

@@ -51,7 +51,7 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
         with repeating(write, pause=0.02):
             for victims in [["job"], [0], [1], [2], NODES, ["job", *NODES]]:
                 before = count_results()
-                until(lambda: count_results() > before + 100, f"the job goes on before the kill of {victims}", interval=0.5)
+                until(lambda before=before: count_results() > before + 100, f"the job goes on before the kill of {victims}", interval=0.5)
                 store.kill(*victims)
                 store.start_all()
         assert producer.flush(60) == 0
@@ -64,7 +64,9 @@ def test_a_job_counts_exactly_once_across_kills_of_itself_of_a_node_and_of_all_n
 
 def test_sarama_writes_with_each_codec_and_reads_in_a_group():
     with KafkaStore() as store:
-        output = run("go run", PEERS / "sarama.go", store.brokers[0], settings={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}, timeout=300)
+        output = run(
+            "go run", PEERS / "sarama.go", store.brokers[0], settings={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}, timeout=300
+        )
         assert output.split() == list("01234")
 
 

@@ -124,7 +124,11 @@ class Copier(Client):
             for record in records:
                 self.producer.produce("copies", record.value())
             positions = {each.partition(): confluent.TopicPartition("events", each.partition(), each.offset() + 1) for each in records}
-            persist(lambda seconds: self.producer.send_offsets_to_transaction(list(positions.values()), self.consumer.consumer_group_metadata(), seconds))
+            persist(
+                lambda seconds: self.producer.send_offsets_to_transaction(
+                    list(positions.values()), self.consumer.consumer_group_metadata(), seconds
+                )
+            )
             persist(self.producer.commit_transaction)
 
 
@@ -147,14 +151,16 @@ def test_no_read_is_lost_repeated_aborted_or_torn(option):
         copier = Copier(store)
         reader = confluent.Consumer(settings(store, group_id="live", enable_auto_commit=False))
         reader.assign([confluent.TopicPartition("events", index, 0) for index in range(PARTITIONS)])
-        readers.enter_context(repeating(lambda: seen.extend(entry(each) for each in reader.consume(1000, 0.1) if not each.error()), pause=0))
+        readers.enter_context(
+            repeating(lambda: seen.extend(entry(each) for each in reader.consume(1000, 0.1) if not each.error()), pause=0)
+        )
         readers.enter_context(repeating(copier.step, pause=0))
         with contextlib.ExitStack() as writing:
             for writer in writers:
                 writing.enter_context(repeating(writer.step, pause=0.005))
             for fault in range(option("rounds", 300)):
                 begun = len(outcomes)
-                until(lambda: len(outcomes) > begun + 5, f"the writers go on before fault {fault}")
+                until(lambda begun=begun: len(outcomes) > begun + 5, f"the writers go on before fault {fault}")
                 if fault % 10 == 0:
                     run_lockstep(f"shards resize streams.partitions --to {3 - fault // 10 % 2} --cluster", store.cluster, timeout=120)
                 time.sleep(draw.uniform(0, 0.6))
@@ -172,4 +178,7 @@ def test_no_read_is_lost_repeated_aborted_or_torn(option):
         assert anomalies(outcomes, log, seen) == {}
         assert sorted(entry(record)[1] for record in read(store, "copies")) == sorted(log.values())
         last = dict(sorted(value[:2] for value in log.values()))
-        until(lambda: sorted(entry(record)[1] for record in read(store, "state", 2)) == sorted(2 * list(last.items())), "only the last states are left")
+        until(
+            lambda: sorted(entry(record)[1] for record in read(store, "state", 2)) == sorted(2 * list(last.items())),
+            "only the last states are left",
+        )

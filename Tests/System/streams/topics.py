@@ -20,7 +20,9 @@ def dotted(values):
 
 def create(store, name, partitions=1, **config):
     tools = admin.AdminClient(settings(store))
-    tools.create_topics([admin.NewTopic(name, partitions, config={key: str(value) for key, value in dotted(config).items()})])[name].result(60)
+    tools.create_topics([admin.NewTopic(name, partitions, config={key: str(value) for key, value in dotted(config).items()})])[name].result(
+        60
+    )
 
 
 def write(store, topic, pairs, **further):

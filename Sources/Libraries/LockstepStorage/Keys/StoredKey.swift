@@ -36,11 +36,13 @@ extension StoredKey where Self: FixedWidthInteger {
     public static var storedKeyForm: String { "\(isSigned ? "Int" : "UInt")\(bitWidth)" }
 
     /// Appends the highest byte first, with the sign flipped.
+    @inlinable
     public func appendStoredKey(to bytes: inout [UInt8]) {
         withUnsafeBytes(of: (self ^ .min).bigEndian) { bytes += $0 }
     }
 
     /// Reads an integer.
+    @inlinable
     public init?(storedKey bytes: inout ArraySlice<UInt8>) {
         let count = Self.bitWidth / 8
         guard bytes.count >= count else { return nil }

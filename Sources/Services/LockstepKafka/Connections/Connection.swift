@@ -73,12 +73,13 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     /// Sends some pieces, and waits until the system has taken them.
     func send(_ pieces: [[UInt8]]) async throws {
-        var rest = ByteBuffer()
+        var last: EventLoopFuture<Void>?
         for piece in pieces {
-            rest.writeBytes(piece.dropFirst(rest.readableBytes == 0 ? socket?.write(piece) ?? 0 : 0))
+            let rest = piece.dropFirst(last == nil ? socket?.write(piece) ?? 0 : 0)
+            if !rest.isEmpty { last = channel.write(channel.allocator.buffer(bytes: rest)) }
         }
-        guard rest.readableBytes > 0 else { return }
-        let sent: EventLoopFuture<Void> = channel.writeAndFlush(rest)
+        guard let sent = last else { return }
+        channel.flush()
         let byteCount = pieces.reduce(0) { $0 + $1.count }
         if byteCount > Self.countedResponseBytes {
             connections.note(byteCount + state.withLock { $0.input.readableBytes }, of: channel)

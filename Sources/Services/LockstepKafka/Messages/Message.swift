@@ -15,8 +15,8 @@ protocol Message: Sendable {
 struct Fields {
     /// The value of `authorized_operations` that says nothing about the client's rights.
     static let omitted = Int(Int32.min)
-    /// The size from which a batch is a piece of its own, because a further write costs less than a copy.
-    private static let pieceBytesMin = 32 << 10
+    /// The size up to which small batches are joined, because a copy costs less than a further write.
+    private static let pieceBytes = 64 << 10
 
     var version = 0
     var isFlexible = false
@@ -97,10 +97,15 @@ struct Fields {
         let count = try length(batches.reduce(0) { $0 + $1.count })
         guard !isReading else { return batches = [Array(try input.take(count ?? 0))] }
         for batch in batches {
-            if batch.count < Self.pieceBytesMin {
-                output.written += batch
-            } else {
+            // A long piece would be copied as it grows, and would come from the kernel page by page.
+            if output.written.count + batch.count > Self.pieceBytes {
+                earlierPieces.append(exchange(&output.written, with: []))
+            }
+            if batch.count >= Self.pieceBytes / 2 {
                 earlierPieces += [exchange(&output.written, with: []), batch]
+            } else {
+                if output.written.isEmpty { output.written.reserveCapacity(Self.pieceBytes) }
+                output.written += batch
             }
         }
     }
