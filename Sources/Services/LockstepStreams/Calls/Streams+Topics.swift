@@ -1,7 +1,7 @@
 import LockstepShards
 
 extension Streams {
-    /// The time for which a change of a topic waits for a shard. A shard that misses the change gets it from its ``ShardKeeper``.
+    /// The time for which a change of a topic waits for a shard. A shard that misses the change gets it from its next caller, or from its ``ShardKeeper``.
     private static let noticeTimeout = Duration.seconds(5)
 
     /// Returns present topics by their names, among them all that have one of `names`.
@@ -37,10 +37,10 @@ extension Streams {
         return try await topic(name)
     }
 
-    /// Creates a topic. A shard creates the partitions when they are first used.
     package func create(_ name: String, partitions: Int, _ settings: TopicSettings, isTrial: Bool) async throws {
         try await coordinator.create(
             name, partitions: partitions, settings, shardCount: router.shards.count, isTrial: isTrial)
+        if !isTrial { try await announce(name) }
     }
 
     package func grow(_ topic: Topic, to count: Int, isTrial: Bool) async throws {
@@ -63,7 +63,7 @@ extension Streams {
     }
 
     private func announce(_ name: String) async throws {
-        let topic = try await topic(name)
+        guard let topic = try await topics([name])[name] else { return }
         await tellShards(of: topic) { try await $0.adopt([topic], asShard: $1) }
     }
 

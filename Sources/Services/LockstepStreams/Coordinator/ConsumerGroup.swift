@@ -385,7 +385,7 @@ package struct ConsumerGroup: Codable, Sendable {
         removeMembers(at: now)
     }
 
-    /// Gives all members their whole time again, after an outage in which no heartbeat could arrive.
+    /// Gives the members of a group of version 0.1.0 their whole time again, after an outage in which no heartbeat could arrive.
     mutating func extendDeadlines(at now: Int) {
         for index in members.indices { members[index].deadline = now + members[index].sessionTimeout }
         phaseDeadline = max(phaseDeadline, members.map(\.deadline).max() ?? 0)

@@ -1,25 +1,5 @@
 import Lockstep
 
-/// The identity that a producer writes into its batches.
-@Wire
-package struct ProducerEpoch: Codable, Sendable, Hashable {
-    package let id: Int
-    package let epoch: Int
-
-    package init(id: Int, epoch: Int) {
-        self.id = id
-        self.epoch = epoch
-    }
-}
-
-/// The outcome of a transaction, as its partitions get it.
-@Wire
-struct Marker: Codable, Sendable {
-    let transaction: Int
-    let producer: ProducerEpoch
-    let isCommit: Bool
-}
-
 /// The partitions and the positions that a producer changes together.
 @Wire
 struct Transaction: Codable, Sendable {
@@ -42,12 +22,4 @@ struct Transaction: Codable, Sendable {
     var groups: [String] = []
     var positions: [GroupPosition] = []
     var refused: [RefusedRecords] = []
-}
-
-/// A transaction that has ended, and whose partitions may still lack their markers. A call that needs these markers first throws it.
-@Wire
-struct Decision: Codable, Error {
-    let marker: Marker
-    let partitions: [PartitionAddress]
-    let groups: [String]
 }

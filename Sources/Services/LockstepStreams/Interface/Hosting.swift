@@ -14,23 +14,22 @@ extension Node {
         options: GroupOptions = GroupOptions(durability: .everyMember)
     ) async throws -> Streams {
         // At the limits of memory and disk, operators must still be able to free space, consumers to read, and transactions to end.
-        func allowing(_ methods: String) -> GroupOptions {
+        func allowing(_ methods: String...) -> GroupOptions {
             var options = options
             options.ringBytes = options.ringBytes ?? Streams.ringBytes
-            options.allowedAtMemoryLimit.formUnion(methods.split(whereSeparator: \.isWhitespace).map(String.init))
+            options.allowedAtMemoryLimit.formUnion(methods)
             return options
         }
         let coordinatorOptions = allowing(
-            """
-            abort addPositions apply cancelMove commit configure convert delete deleteGroup deletePositions discard endMove expire forget
-            initialize join leave newMember newProducer removeActor removeIfIdle sync
-            """)
+            "abort", "addPositions", "apply", "cancelMove", "commit", "configure", "convert", "delete", "deleteGroup",
+            "deletePositions", "discard", "endMove", "expire", "forget", "initialize", "join", "leave", "newMember",
+            "newProducer", "removeActor", "removeIfIdle", "sync")
         let sharded = try await host(
             Streams.shardFamily(of: name), shards: shards,
             placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone,
-            options: allowing("adopt clean discard drop follow removeRecords trim write")
+            options: allowing("adopt", "clean", "discard", "drop", "follow", "removeRecords", "trim", "write")
         ) { StreamShard(actorSystem: $0) }
-        let hostFormer = { @Sendable [options = allowing("delete discard dropCopied freeze trim")] in
+        let hostFormer = { @Sendable [options = allowing("delete", "discard", "dropCopied", "freeze", "trim")] in
             try await self.host(GroupID(name), options: options) { StreamLog(actorSystem: $0) }
         }
         // Only after it has hosted a group does the node know which groups were deleted.

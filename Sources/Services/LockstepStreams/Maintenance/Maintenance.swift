@@ -9,7 +9,8 @@ struct Maintenance {
     private static let period = Duration.milliseconds(500)
     /// The pause after an error that no failover explains, so that it does not fill the log.
     private static let errorPause = Duration.seconds(5)
-
+    /// The time for which a suspended shard holds up the markers of other shards.
+    private static let markerTimeout = Duration.seconds(5)
     /// The pause of all moves after one has filled a disk, because each attempt stops the writers for a while.
     private static let fullDiskPause = Duration.seconds(3600)
 
@@ -78,7 +79,7 @@ struct Maintenance {
             guard isLeading else { return }
             let present = try await Set(streams.coordinator.overview(at: 0).decisions)
             let stale = Array(exchange(&earlier, with: present).intersection(present))
-            await concurrently(stale) { try await streams.finish($0, within: Self.errorPause) }
+            await concurrently(stale) { try await streams.finish($0, within: Self.markerTimeout) }
             if !stale.isEmpty, case let marked = streams.marked.take(), !marked.isEmpty {
                 try await streams.coordinator.forget(marked)
             }
@@ -135,7 +136,8 @@ struct Maintenance {
                     node.logger.warning(
                         "a disk lacks the room to move a partition, so the moves pause for an hour",
                         metadata: ["stream": "\(topic.name)"])
-                    return lackOfRoom = (shardCount, .now + Self.fullDiskPause)
+                    lackOfRoom = (shardCount, .now + Self.fullDiskPause)
+                    return
                 } catch  where Self.concernsOnePartition(error) {}
             }
         }

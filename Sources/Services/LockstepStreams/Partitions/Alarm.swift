@@ -1,6 +1,6 @@
 import Lockstep
 
-/// A timer of the log, with the time for which it was set.
+/// A timer, with the time for which it was set.
 @Wire
 struct Alarm: Codable, Sendable {
     /// Nil if no timer is set.
