@@ -352,3 +352,25 @@ def test_a_transaction_of_the_primary_arrives_whole_in_several_shards(valkey, pr
         with repeating(write, pause=0.005):
             while int((values := call("MGET", "a", "b"))[0] or 0) < 100:
                 assert values[0] == values[1]
+
+
+def test_a_stream_without_a_common_dump_is_exported_as_commands(start_peer, tmp_path):
+    with Store() as store:
+        call = store.connect(0)
+        call("XADD", "stream", "1-1", "field", bytes(16_378))
+        call("XGROUP", "CREATE", "stream", "g", 0)
+        call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">")
+        assert "no common dump" in refusal(store, "export", tmp_path / "dump.rdb")
+        command(store, "export", tmp_path / "appendonly.aof")
+        assert contents(start_peer("--appendonly", "yes")) == contents(call)
+
+
+def test_the_users_of_a_server_are_copied_from_its_list(valkey):
+    valkey("ACL", "SETUSER", "shop", "on", ">secret", "~cart:*", "+@read", "+set")
+    with Store() as store:
+        call = store.connect(0)
+        for line in reversed(valkey("ACL", "LIST")):
+            _, name, *rules = line.split()
+            assert call("ACL", "SETUSER", name, "reset", *rules) == "OK"
+        assert call("AUTH", "shop", "secret") == call("SET", "cart:1", 1) == "OK"
+        assert call("GET", "other").startswith("NOPERM")
