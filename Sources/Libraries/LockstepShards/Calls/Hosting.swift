@@ -1,3 +1,4 @@
+@_spi(Services) import Lockstep
 import Logging
 
 /// The settings with which shards are hosted and called.

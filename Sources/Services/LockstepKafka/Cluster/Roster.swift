@@ -15,7 +15,7 @@ struct Roster {
 
     /// Chooses a broker by rendezvous hashing, so that only the roles of a broker that has gone move.
     private static func choose(among brokers: [BrokerList.Entry], for name: String, _ index: Int) -> BrokerList.Entry? {
-        let role = StableHash.mix(StableHash.of(name), UInt64(index))
+        let role = StableHash.mix(UInt64(Broker.hash(name)), UInt64(index))
         return brokers.max { StableHash.mix(role, UInt64($0.id)) < StableHash.mix(role, UInt64($1.id)) }
     }
 

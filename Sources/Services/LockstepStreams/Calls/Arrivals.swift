@@ -43,9 +43,14 @@ package final class Arrivals: Sendable {
     private static let checkPause = Duration.milliseconds(250)
 
     private let router: PartitionRouter
+    /// Nil in a client.
+    private let node: Node?
     private let state = Mutex(State())
 
-    init(_ router: PartitionRouter) { self.router = router }
+    init(_ router: PartitionRouter, on node: Node?) {
+        self.router = router
+        self.node = node
+    }
 
     deinit { for task in state.withLock({ $0.followers.values }) { task.cancel() } }
 
@@ -113,7 +118,7 @@ package final class Arrivals: Sendable {
     private func follow(_ shard: StreamShard.Handle, at index: Int) -> Task<Void, Never> {
         let group = shard.group
         let wake = { @Sendable [weak self] (change: StreamShard.Change) in self?.pass(change, of: index) == true }
-        return Task.detached(executorPreference: group.executor) {
+        return Task.detached(executorPreference: node?.executor(for: group.id)) {
             [first = group.changes, isClient = router.isClient] in
             let polling = Task.detached {
                 var wasLocal = true

@@ -1,3 +1,4 @@
+@_spi(Services) import Lockstep
 import LockstepShards
 
 extension Node {
@@ -38,7 +39,7 @@ extension Node {
         let coordinator = try await host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
             StreamCoordinator(actorSystem: $0, observations)
         }
-        let streams = Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas)
+        let streams = Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas, on: self)
         let conversion = Conversion(of: former, to: streams, on: self, hostFormer)
         Task.detached {
             await Maintenance(streams: streams, node: self, observations: observations, conversion: conversion).run()
@@ -56,7 +57,7 @@ extension Client {
         return Streams(
             name,
             PartitionRouter(coordinator, try await shards(StreamShard.self, Streams.shardFamily(of: name)).shards),
-            replicaCount: nil)
+            replicaCount: nil, on: nil)
     }
 }
 

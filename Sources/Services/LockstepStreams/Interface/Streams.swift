@@ -21,11 +21,11 @@ public struct Streams: Sendable {
     let marked = MarkedTransactions()
     var coordinator: StreamCoordinator.Handle { router.coordinator }
 
-    init(_ name: String, _ router: PartitionRouter, replicaCount: Int?) {
+    init(_ name: String, _ router: PartitionRouter, replicaCount: Int?, on node: Node?) {
         self.name = name
         self.router = router
         self.replicaCount = replicaCount
-        arrivals = Arrivals(router)
+        arrivals = Arrivals(router, on: node)
     }
 
     /// Returns a stream, and creates it first if it does not exist.

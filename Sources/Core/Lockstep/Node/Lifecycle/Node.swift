@@ -239,7 +239,8 @@ public final class Node: Sendable {
     public var hasLeft: Bool { membership.feed.hasEnded }
 
     /// The durable groups that have begun, as far as the data directory or the cluster shows them. It needs no call of any group.
-    package var begunDurableGroups: Set<String> {
+    @_spi(Services)
+    public var begunDurableGroups: Set<String> {
         let incarnation = lifecycle.incarnation
         let stored = incarnation.registry.pollers.log?.store.manifest.groups ?? [:]
         var names = Set(stored.filter { $0.value.stored.vote.origin != 0 }.keys)
