@@ -103,8 +103,9 @@ def test_a_node_that_returns_after_an_exclusion():
 
 
 @pytest.mark.parametrize("shards", [1, 4])
-def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(shards):
-    with LimitedStore(f"--shards={shards}") as store, ThreadPoolExecutor(30) as pool:
+@pytest.mark.parametrize("kind", [LimitedStore, OrderedStore])
+def test_many_large_reads_take_turns_and_a_reply_that_cannot_fit_is_refused(kind, shards):
+    with kind(f"--shards={shards}") as store, ThreadPoolExecutor(30) as pool:
         client = store.connect(0)
         fill(client, 190)
         for _ in range(20):

@@ -123,6 +123,8 @@ extension Session {
             mayWait = isLocal && memory.isWorthWaiting
             request.limitReads(to: isLocal ? memory.localBytesMax : memory.remoteBytesMax(fromEachOf: shards.count))
             response = try await send(request)
+            // The buffer still has the pages of the reply that was cut off, which each waiting client would keep.
+            if response.hasLackedMemory == true { response.replies = response.replies.map(\.self) }
         }
         return response
     }
