@@ -65,4 +65,6 @@ enum LogLimits {
     static let usePrecision = 3_600_000
     /// The valid timeouts of a transaction, up to the default of Kafka's `transaction.max.timeout.ms`.
     static let transactionTimeouts = 1...900_000
+    /// The microseconds by which the times of the coordinator and of a shard differ at most, unless a clock has jumped.
+    static let clockSkewMax = 2_000_000
 }

@@ -262,7 +262,48 @@ struct StreamTests {
             await #expect(throws: StreamError.self) { try await streams.stream("a", of: Int.self, retention: limited) }
             #expect(try await streams.list().isEmpty)
             let compacted = try await streams.stream("a", of: Int.self, retention: .compacted)
-            await #expect(throws: StreamError.self) { try await compacted.grow(toPartitions: 2) }
+            await #expect(throws: StreamError.self) { try await streams.grow(compacted.topic, to: 2, isTrial: false) }
+            let grown = try await streams.stream("b", of: Int.self)
+            try await grown.grow(toPartitions: 2)
+            await #expect(throws: grown.topic.growthWithCompaction) { try await grown.setRetention(.compacted) }
+        }
+    }
+
+    @Test("A name that differs from another only in its normalization gets neither its positions nor its producer")
+    func normalization() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            let composed = "\u{E9}"
+            let decomposed = "e\u{301}"
+            try await streams.commit(
+                [(stream.topic[0], 1, "")], as: .init(group: composed, member: "", generation: -1, instance: nil))
+            _ = try await streams.initialize(composed, timeout: 1000, known: nil)
+            let refusal = StreamError.ambiguousName(decomposed)
+            await #expect(throws: refusal) { try await stream.positions(of: decomposed) }
+            await #expect(throws: refusal) { try await streams.deleteGroup(decomposed) }
+            await #expect(throws: refusal) { try await streams.initialize(decomposed, timeout: 1000, known: nil) }
+            #expect(try await stream.positions(of: composed) == [0: 1])
+        }
+    }
+
+    @Test(
+        "After backups of different moments, a shard that is ahead serves, and a shard that lacks a partition says so")
+    func backupsOfDifferentMoments() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes, shards: 2)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            var later = stream.topic
+            later.revision += 1
+            try await streams.router.shard(0).adopt([later], asShard: 0)
+            #expect(try await stream.append(1).offset == 0)
+
+            later = stream.topic
+            later.revision += 1
+            later.homes = [1]
+            later.moved = [0]
+            try await streams.coordinator.catchUp(with: later)
+            await #expect(throws: StreamError.partitionNotRestored(0, stream: "a")) { try await stream.offsets() }
         }
     }
 

@@ -19,6 +19,9 @@ extension GroupOptions {
         /// The history that is kept. It serves members that come back, and queries of the past. A member with an empty
         /// directory receives this much history from another member.
         public var retention = Retention.snapshots(2)
+        /// The time for which a former replica keeps its history. A member that has restarted may get its replica back, and then only
+        /// catches up. Simulations run on a shorter scale of time.
+        package var formerHistoryLifetime = Duration.seconds(30)
 
         /// Creates the default policy.
         public init() {}

@@ -2,6 +2,7 @@ import LockstepStreams
 
 /// The error codes of Kafka's protocol.
 enum ErrorCode: Int {
+    case unknownServerError = -1
     case none = 0
     case offsetOutOfRange = 1
     case corruptMessage = 2
@@ -11,7 +12,6 @@ enum ErrorCode: Int {
     case requestTimedOut = 7
     case messageTooLarge = 10
     case offsetMetadataTooLarge = 12
-
     case invalidTopic = 17
     case invalidRequiredAcks = 21
     case illegalGeneration = 22
@@ -77,7 +77,8 @@ enum ErrorCode: Int {
             case .incompatibleMember: .inconsistentGroupProtocol
             case .invalidSessionTimeout: .invalidSessionTimeout
             case .noteTooLong: .offsetMetadataTooLarge
-            case .limitReached: .policyViolation
+            case .limitReached, .ambiguousName: .policyViolation
+            case .partitionNotRestored: .unknownServerError
             case .invalidRecord: .invalidRecord
             case .invalidTimestamp: .invalidTimestamp
             case .fencedInstance: .fencedInstanceID

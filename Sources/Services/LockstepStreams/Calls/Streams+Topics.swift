@@ -57,6 +57,8 @@ extension Streams {
             var own = topic.settings.own
             try change(&own)
             let settings = try TopicSettings(own)
+            let beginsCompaction = settings.isCompacted && !topic.settings.isCompacted
+            if beginsCompaction, !topic.formerCounts.isEmpty { throw topic.growthWithCompaction }
             if !isTrial { try await coordinator.configure(name, settings, after: topic.revision) }
         }
         if !isTrial { try await announce(name) }

@@ -23,9 +23,6 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
         let pending: [PartitionName]
     }
 
-    /// The most by which a shard's time is ahead unless a clock has jumped.
-    private static let clockSkewMax = Duration.seconds(2)
-
     private var lastStamp = 0
     private var topics = ReplicatedSortedMap<String, Topic>()
     private var revision = 0
@@ -71,7 +68,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     /// Refuses an update that would be earlier than its cause in a shard, because a mirror could then keep the update without its cause.
     private func checkTime(follows cause: Timestamp?) throws(Retry) {
-        if let cause, context.now < cause, cause < context.now + Self.clockSkewMax { throw .later }
+        if let cause, context.now < cause, cause < context.now + .microseconds(LogLimits.clockSkewMax) { throw .later }
     }
 
     // MARK: - Topics
@@ -106,6 +103,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     distributed func grow(_ partition: PartitionAddress, to count: Int, shardCount: Int, isTrial: Bool) throws {
         var topic = try topic(of: partition)
+        guard !topic.settings.isCompacted else { throw topic.growthWithCompaction }
         topic.formerCounts.append(topic.homes.count)
         try addPartitions(to: &topic, upTo: count, shardCount: shardCount)
         guard !isTrial else { return }
@@ -178,7 +176,17 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
             throw Retry.later
         }
         topic.homes[move.index] = move.target
+        if !topic.hasMoved(move.index) { topic.moved = (topic.moved ?? []) + [move.index] }
         return save(topic)
+    }
+
+    /// Takes a shard's later copy of a topic. Only a restore from backups of different moments puts a shard ahead.
+    distributed func catchUp(with copy: Topic) {
+        guard let topic = topics[copy.name], topic.number == copy.number, topic.revision < copy.revision,
+            copy.revision < .max / 2
+        else { return }
+        lastStamp = max(lastStamp, copy.revision)
+        save(copy)
     }
 
     private func topic(of partition: PartitionAddress) throws(StreamError) -> Topic {
@@ -212,6 +220,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     private func checkRoom(for group: String) throws(StreamError) {
         guard (1...LogLimits.groupNameBytesMax).contains(group.utf8.count) else { throw .invalidGroupName }
+        try groups.checkSpelling(of: group)
         guard groups.count < LogLimits.groupsMax || groups[group] != nil else {
             throw .limitReached("consumer groups", limit: LogLimits.groupsMax)
         }
@@ -290,6 +299,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     /// Deletes a group that has no members, with its positions.
     distributed func deleteGroup(_ name: String) throws {
+        try groups.checkSpelling(of: name)
         guard groups[name] != nil else { throw StreamError.noSuchGroup(name) }
         guard current(name).phase == .empty, pendingPartitions(of: name).isEmpty else {
             throw StreamError.groupInUse(name)
@@ -359,6 +369,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     /// Deletes positions of a group. Returns false for each position that stays, because a member subscribes to its topic.
     distributed func deletePositions(of name: String, in partitions: [PartitionAddress]) throws -> [Bool] {
+        try groups.checkSpelling(of: name)
         guard groups[name] != nil else { throw StreamError.noSuchGroup(name) }
         let subscriptions = current(name).members.map(\.topics)
         return partitions.map { partition in
@@ -373,6 +384,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     /// - Parameter marked: Transactions whose markers the caller has written. The query throws any other decision about the group, so
     ///   that no consumer sees the positions of a transaction before its records.
     @Query distributed func committed(by group: String, in names: [String]?, marked: Set<Int>) throws -> Committed {
+        try groups.checkSpelling(of: group)
         let chosen = try describe(names).topics
         for (number, decision) in decisions where decision.groups.contains(group) && !marked.contains(number) {
             throw decision
@@ -402,6 +414,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
         guard id.utf8.count <= LogLimits.groupNameBytesMax else {
             throw StreamError.limitReached("bytes of a transactional ID", limit: LogLimits.groupNameBytesMax)
         }
+        try producers.checkSpelling(of: id)
         var producer = TransactionalProducer(at: nextStamp(), in: context.history)
         if var former = producers[id] {
             let isRestored = former.history != context.history
@@ -651,4 +664,12 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
             return violations
         }
     #endif
+}
+
+extension ReplicatedSortedMap where Key == String {
+    /// Throws if a key equals a name only under Unicode normalization. Swift takes the two for one name, and Kafka's clients do not.
+    fileprivate func checkSpelling(of name: String) throws(StreamError) {
+        guard let key = self[name...].first?.key, key == name, !key.utf8.elementsEqual(name.utf8) else { return }
+        throw .ambiguousName(name)
+    }
 }

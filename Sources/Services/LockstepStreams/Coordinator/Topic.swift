@@ -24,6 +24,8 @@ package struct Topic: Codable, Sendable {
     /// The shard of each partition.
     package internal(set) var homes: [Int] = []
     var move: Move?
+    /// The partitions that have ever moved; nil for none. No shard may begin such a partition as an empty partition.
+    var moved: [Int]?
     /// The turn of the first partition, in the order in which the shards take partitions.
     let firstTurn: Int
     /// The numbers of partitions that the stream has had before.
@@ -37,6 +39,15 @@ package struct Topic: Codable, Sendable {
     }
 
     package var partitions: [PartitionAddress] { homes.indices.map { self[$0] } }
+
+    /// The error for a topic that would be both grown and compacted.
+    var growthWithCompaction: StreamError {
+        .invalidSetting(
+            "The topic \"\(name)\" cannot both gain partitions and be compacted, because tombstones would miss the values in a key's former partition. Copy it to a new topic."
+        )
+    }
+
+    func hasMoved(_ index: Int) -> Bool { moved?.contains(index) == true }
 
     /// Returns the shard in which a partition belongs.
     func home(of index: Int, among shardCount: Int) -> Int { (firstTurn + index) % max(1, shardCount) }

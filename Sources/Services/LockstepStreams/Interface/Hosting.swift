@@ -22,7 +22,8 @@ extension Node {
             return options
         }
         let coordinatorOptions = allowing(
-            "abort", "addPositions", "apply", "cancelMove", "commit", "configure", "convert", "delete", "deleteGroup",
+            "abort", "addPositions", "apply", "cancelMove", "catchUp", "commit", "configure", "convert", "delete",
+            "deleteGroup",
             "deletePositions", "discard", "endMove", "expire", "forget", "initialize", "join", "leave", "newMember",
             "newProducer", "removeActor", "removeIfIdle", "sync")
         let sharded = try await host(

@@ -54,7 +54,11 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     private func append(_ record: RawRecord, by key: String?, id: WriteID?) async throws -> RecordID {
         try await streams.router.retrying {
             let topic = topic
-            if let id, let key, let first = try await find(id, by: key, beforeGrowthOf: topic) { return first }
+            if let id, let key, !topic.formerCounts.isEmpty,
+                let first = try await find(id, by: key, beforeGrowthOf: topic)
+            {
+                return first
+            }
             let partition =
                 key.map { Self.partition(for: $0, among: topic.homes.count) } ?? .random(in: topic.homes.indices)
             let outcome = try await streams.append(
@@ -176,9 +180,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Replaces the retention, also for the records that are stored already. Any retention but ``Retention/compacted`` ends the compaction.
     ///
-    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidRetention``.
+    /// - Throws: ``StreamError/noSuchStream(_:)`` or ``StreamError/invalidRetention``, and ``StreamError/invalidSetting(_:)`` for the compaction of a stream that has grown.
     public func setRetention(_ retention: Retention) async throws {
-
         try retention.checkTakesEffect()
         try await streams.configure(presentTopic().name) { retention.apply(to: &$0) }
     }
@@ -199,11 +202,6 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     public func grow(toPartitions count: Int) async throws {
         let topic = try await presentTopic()
         guard count != topic.homes.count else { return }
-        guard !topic.settings.isCompacted else {
-            throw StreamError.invalidSetting(
-                "A compacted stream cannot grow, because a key's earlier values would stay. Copy it to a larger stream."
-            )
-        }
         try await streams.grow(topic, to: count, isTrial: false)
         _ = try await presentTopic()
     }

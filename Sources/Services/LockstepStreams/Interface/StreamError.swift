@@ -60,6 +60,10 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case invalidTransaction(String)
     /// The timeout of a transaction is not between a millisecond and 15 minutes.
     case invalidTransactionTimeout
+    /// Another consumer group or transactional ID differs from this name only in its Unicode normalization.
+    case ambiguousName(String)
+    /// The partition has moved between the backups from which the nodes were restored, so its shard lacks its records.
+    case partitionNotRestored(Int, stream: String)
 
     /// The cause and the fix, in sentences.
     public var description: String {
@@ -100,6 +104,10 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .unknownProducer: "The transactional ID does not have this producer. Initialize the producer again."
         case .invalidTransaction(let reason): "The transaction cannot go on, because \(reason). Abort it."
         case .invalidTransactionTimeout: "The timeout of a transaction must be between a millisecond and 15 minutes."
+        case .ambiguousName(let name):
+            "The name \"\(name)\" is in use with another Unicode normalization. Spell it alike in all programs."
+        case .partitionNotRestored(let index, let stream):
+            "Partition \(index) of \"\(stream)\" has moved between the backups of the nodes. Restore backups of one moment, or delete the stream."
         case .noteTooLong: "The metadata of a position may have at most 4,096 bytes."
         case .limitReached(let things, let limit):
             "The limit of \(limit) \(things) is reached. Remove some of them."

@@ -36,6 +36,11 @@ struct ShardKeeper {
         let deleted = survey.revisions.filter { topics[$0.key] == nil && $0.value <= lastStamp }.map(\.key)
         if !changed.isEmpty { try await shard.adopt(changed, asShard: index) }
         if !deleted.isEmpty { try await shard.drop(deleted) }
+        for topic in topics.values where survey.revisions[topic.number, default: 0] > topic.revision {
+            if let copy = try await shard.topic(numbered: topic.number) {
+                try await streams.coordinator.catchUp(with: copy)
+            }
+        }
 
         // Only backups of different moments leave a transaction that the coordinator does not know.
         guard survey.partitions.contains(where: { !$0.transactions.isEmpty }) else { return }

@@ -3,8 +3,8 @@ import LockstepStorage
 
 /// The records and the producers of a shard's partitions. Times are in milliseconds since 1970.
 struct PartitionLogs {
-    /// The microseconds by which the coordinator's time, from which producers get their numbers, may be ahead of a shard's time.
-    private static let clockSkewMax = 2_000_000
+    /// The size below which it costs less to read one batch too many than to read all summaries.
+    private static let smallBatchBytes = 8 << 10
 
     var partitions = ReplicatedSortedMap<PartitionID, Partition>()
     fileprivate(set) var batches = SummarizedMap<BatchKey, BatchSummary>()
@@ -55,7 +55,7 @@ struct PartitionLogs {
         let isOld =
             identity.producerID
             <= max(lastEarlierProducer, partition.lastForgottenProducer, partition.restoreTime * 1000)
-        let isForeign = identity.producerID > now * 1000 + Self.clockSkewMax
+        let isForeign = identity.producerID > now * 1000 + LogLimits.clockSkewMax
         return try producer.note(
             written(identity.baseSequence), epoch: identity.producerEpoch, mayBeForgotten: isOld || isForeign,
             historyBegan: partition.restoreTime, at: now)
@@ -138,7 +138,7 @@ struct PartitionLogs {
         producers[key] = nil
         guard var partition = partitions[key.partition] else { return }
         partition.lastForgottenProducer = max(
-            partition.lastForgottenProducer, min(key.number ?? 0, idle.lastActive * 1000 + Self.clockSkewMax))
+            partition.lastForgottenProducer, min(key.number ?? 0, idle.lastActive * 1000 + LogLimits.clockSkewMax))
         partition.lastForgottenTransaction = max(partition.lastForgottenTransaction, idle.lastTransaction ?? 0)
         partitions[key.partition] = partition
     }
@@ -238,12 +238,12 @@ struct PartitionLogs {
     ) {
         let limit = options.isCommitted ? partition.stableEnd : partition.end
         guard fetch.offset < limit else { return }
-        let first = BatchKey(id, end: fetch.offset + 1)
+        let keys = BatchKey(id, end: fetch.offset + 1)...BatchKey(id, end: limit)
         var byteCount = 0
         var batchCount = 0
-        var last = first
-        for (key, batch) in batches.summaries[first...BatchKey(id, end: limit)] {
-            guard batch.arrival <= options.latestArrival else { break }
+        var last = keys.lowerBound
+        func admit(_ batch: BatchSummary, at key: BatchKey) -> Bool {
+            guard batch.arrival <= options.latestArrival else { return false }
             let fits =
                 total + batch.byteCount <= min(options.bytesMax, RecordBatch.bytesMax)
                 && byteCount + batch.byteCount <= fetch.bytesMax
@@ -251,15 +251,26 @@ struct PartitionLogs {
             let isAllowed = total == 0 ? batch.byteCount <= options.batchBytesMax : fits
             guard isAllowed, batchCount < LogLimits.fetchedBatchesMax else {
                 result.nextBatchBytes = batch.byteCount
-                break
+                return false
             }
             total += batch.byteCount
             byteCount += batch.byteCount
             batchCount += 1
             last = key
+            return true
         }
-        guard batchCount > 0 else { return }
-        result.batches = batches.values[first...last].values.prefix(batchCount).map(\.bytes)
+        guard let first = batches.summaries[keys].first, admit(first.value, at: first.key) else { return }
+        if first.value.byteCount < Self.smallBatchBytes {
+            for (key, batch) in batches.values[keys] {
+                guard result.batches.isEmpty || admit(BatchSummary(of: batch), at: key) else { break }
+                result.batches.append(batch.bytes)
+            }
+        } else {
+            for (key, batch) in batches.summaries[keys].dropFirst() {
+                guard admit(batch, at: key) else { break }
+            }
+            result.batches = batches.values[first.key...last].values.prefix(batchCount).map(\.bytes)
+        }
         guard options.isCommitted, partition.lastAbort >= fetch.offset else { return }
         for transaction in aborted[BatchKey.all(of: id, after: fetch.offset)].values {
             if transaction.firstOffset < last.end { result.aborted.append(transaction) }

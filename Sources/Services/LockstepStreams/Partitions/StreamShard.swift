@@ -58,7 +58,9 @@ distributed actor StreamShard: ClientAware {
             for (index, home) in topic.homes.enumerated() {
                 let id = topic[index].id
                 if home == shard {
-                    if index >= knownCount, discarded[id] == nil { logs.partitions[id] = Partition() }
+                    if index >= knownCount, !topic.hasMoved(index), discarded[id] == nil {
+                        logs.partitions[id] = Partition()
+                    }
                     if hasMoveEnded, logs.partitions[id]?.phase == .sealed { logs.partitions[id]?.phase = .serving }
                 } else if hasMoveEnded || topic.move?.index != index {
                     try remove(id)
@@ -107,6 +109,8 @@ distributed actor StreamShard: ClientAware {
         return survey
     }
 
+    @Query distributed func topic(numbered number: Int) -> Topic? { topics[number] }
+
     /// Returns the time of the last update.
     @Query distributed func time() -> Timestamp { context.now }
 
@@ -118,17 +122,23 @@ distributed actor StreamShard: ClientAware {
         return topic
     }
 
-    /// Runs `body` with the place of each target among all targets. Throws before any of them unless all partitions serve.
+    /// Runs `body` with the place of each target among all targets. Throws before any of them if a partition has to wait.
     private func results(
         for targets: [PartitionTarget], count: Int, _ body: (Int, inout Partition, inout PartitionResult) throws -> Void
     ) throws -> [PartitionResult] {
-        for target in targets {
-            _ = try topic(of: target)
-            guard logs.partitions[target.id]?.phase == .serving else { throw Retry.later }
+        let targetTopics = try targets.map { target in
+            let topic = try topic(of: target)
+            if topic.move != nil, logs.partitions[target.id]?.phase == .sealed { throw Retry.later }
+            guard discarded.isEmpty || discarded[target.id] == nil else { throw Retry.later }
+            return topic
         }
         return targets.indices.prefix(count).map { place in
             var result = PartitionResult()
-            var partition = logs.partitions[targets[place].id] ?? Partition()
+            guard var partition = logs.partitions[targets[place].id], partition.phase == .serving else {
+                // A partition gets a new home only after that shard has all of it.
+                result.error = .partitionNotRestored(targets[place].id.index, stream: targetTopics[place].name)
+                return result
+            }
             do {
                 try body(place, &partition, &result)
             } catch {

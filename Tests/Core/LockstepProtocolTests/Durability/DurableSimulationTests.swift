@@ -41,6 +41,7 @@ struct DurableSimulationTests {
             "loses power", "crashes at an access", "cannot write to", "cannot sync", "disk that hangs", "flipped bit",
             "has the block of", "unreadable block", " is lost", "a log is damaged", "a log has caught up",
             "in its last batch", "keeps its marked entries", "are restored", "2 of 3 directories must serve",
+            "frees its history",
         ]
         for seed in 1...200 as ClosedRange<UInt64> where !missing.isEmpty {
             let trace = DurableSimulation(seed: seed, isTraced: true).run().trace

@@ -6,9 +6,6 @@ import Synchronization
 /// A host's part in the recovery of a durable group and in the changes of its holders: it records the catalogue's vote on disk,
 /// and then says so. It lives on the poller's thread.
 final class DurableVoter {
-    /// The time for which a former replica keeps its history. A member that has restarted may get its replica back, and then only catches up.
-    private static let formerHistoryLifetime = Duration.seconds(30)
-
     private let log: GroupLog
     private let poller: Poller
     private var dropping: Task<Void, any Error>?
@@ -59,10 +56,11 @@ final class DurableVoter {
             guard isSpare, log.session == nil, let entry = loop.catalogue.state.durable(log.group),
                 DurableVoter.canDrop(log, entry)
             else { return }
+            log.node.logger.info("a former replica frees its history", metadata: ["group": "\(log.group)"])
             log.dropHistory()
         }
         dropping = Task { [poller] in
-            try await sleep(for: DurableVoter.formerHistoryLifetime)
+            try await sleep(for: log.policy.formerHistoryLifetime)
             poller.run(drop)
         }
     }
