@@ -97,6 +97,8 @@ private final class DurableRun {
         else { return }
         // These faults need intact directories. A bad block that no node has read becomes damage when its file is reused as the tail.
         guard !directories.contains(where: \.hasUnreadableBlock) else { return }
+        // A lost directory stays a voter until all disks have recorded its replacement.
+        guard enoughNodes == setup.majority else { return }
         switch random.pick(0...3) {
         case 0: try corruptLastBatch()
         case 1: try putBackOldCopy()

@@ -3,6 +3,8 @@ import Logging
 
 /// Brings the streams of version 0.1.0 into the coordinator and the shards. Each step can be repeated after a crash.
 actor Conversion {
+    private static let fullDiskPause = Duration.seconds(10)
+
     private var former: StreamLog.Handle?
     private let streams: Streams
     private let node: Node
@@ -41,7 +43,11 @@ actor Conversion {
         _ = try await former?.busyActors()
         guard let former, former.group.isLedHere else { return }
         if hasConverted == nil { try await copyCoordinatorState(of: former) }
-        try await moveRecords(of: former)
+        do { try await moveRecords(of: former) } catch let error as LockstepError where error.isDiskNearlyFull {
+            node.logger.warning(
+                "the conversion of the streams waits for room on a disk; enlarge the disk, or delete a topic")
+            return try await Task.sleep(for: Self.fullDiskPause)
+        }
         if try await busyActors().isEmpty { try await node.delete(former.group.id) }
     }
 
