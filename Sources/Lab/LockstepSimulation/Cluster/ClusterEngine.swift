@@ -86,12 +86,12 @@ final class ClusterEngine: @unchecked Sendable {
     }
 
     /// Begins the first view of the cluster, or the one that takes this node in.
-    func begin(_ view: MembershipView, hasCatalogue: Bool) {
+    func begin(_ view: MembershipView, after installation: Installation? = nil, hasCatalogue: Bool) {
         enter()
         let fabric = ClusterFabric(process)
         fabric.connect(view)
         self.fabric = fabric
-        member.begin(view, on: fabric, hasCatalogue: hasCatalogue)
+        member.begin(view, after: installation, on: fabric, hasCatalogue: hasCatalogue)
         if hasCatalogue { process.tell(.installed(view: view.number)) }
         program.begin()
     }
@@ -102,7 +102,7 @@ final class ClusterEngine: @unchecked Sendable {
     }
 
     func install(_ installation: Installation) {
-        guard let fabric else { return begin(installation.view, hasCatalogue: false) }
+        guard let fabric else { return begin(installation.view, after: installation, hasCatalogue: false) }
         enter()
         member.install(installation) { [self] _ in
             self.fabric?.connect(installation.view)

@@ -231,8 +231,11 @@ package final class SimulatedMember: @unchecked Sendable {
     /// Begins the first view of this node.
     ///
     /// - Parameter hasCatalogue: False if the node came later than other members, which have to give it the groups.
-    package func begin(_ view: MembershipView, on fabric: any Fabric, hasCatalogue: Bool) {
-        let view = ClusterView(simulated: view, me: me, on: host, name: nameOfMember, hasRejoined: hasRejoined)
+    package func begin(
+        _ view: MembershipView, after installation: Installation? = nil, on fabric: any Fabric, hasCatalogue: Bool
+    ) {
+        let view = ClusterView(
+            simulated: view, me: me, on: host, after: installation, name: nameOfMember, hasRejoined: hasRejoined)
         present.view = view
         keep(only: view)
         let catalogue = Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: Self.logger)
