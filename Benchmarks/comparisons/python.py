@@ -85,8 +85,8 @@ def train_until_kill(rank, killed_at):
     optimizer = torch.optim.SGD(network.parameters(), lr=0.01)
     model = lockstep.torch.ElasticDDP(network, optimizer)
     ends = []
-    while model.step <= FATAL_STEP:
-        if rank == RANKS - 1 and model.step == FATAL_STEP:
+    for step in model.steps(FATAL_STEP + 1):
+        if rank == RANKS - 1 and step == FATAL_STEP:
             killed_at.value = now()
             os.kill(os.getpid(), signal.SIGKILL)
         optimizer.zero_grad()

@@ -9,6 +9,7 @@ import torch
 import torch.distributed as dist
 from sklearn.datasets import load_digits
 from torch import nn
+from torch.utils.data import DataLoader, TensorDataset
 
 job, steps = sys.argv[1], int(sys.argv[2])
 torch.set_num_threads(1)
@@ -19,7 +20,6 @@ order = torch.randperm(len(labels), generator=torch.Generator().manual_seed(0))
 training, test = order[:1500], order[1500:]
 
 dist.init_process_group("lockstep", init_method=f"lockstep://{job}")
-rank = dist.get_rank()
 network = nn.Sequential(
     *(nn.Conv2d(1, 16, 3, padding=1), nn.BatchNorm2d(16), nn.ReLU()),
     *(nn.Conv2d(16, 32, 3, padding=1), nn.ReLU(), nn.MaxPool2d(2)),
@@ -27,19 +27,19 @@ network = nn.Sequential(
 )
 optimizer = torch.optim.SGD(network.parameters(), lr=0.002, momentum=0.9)
 
-# This line is `DistributedDataParallel(network)` without Lockstep. A restarted rank returns from it with the state of the others.
-model = lockstep.torch.ElasticDDP(network, optimizer)
+loader = DataLoader(TensorDataset(images[training], labels[training]), batch_size=25, shuffle=True)
+model = lockstep.torch.ElasticDDP(network, optimizer, sampler=lockstep.torch.ElasticSampler(loader))
 
-while model.step < steps:
-    # The batch depends only on the step and the rank, so a restarted rank needs no state of a data loader.
-    generator = torch.Generator().manual_seed(model.step * dist.get_world_size() + rank)
-    batch = training[torch.randint(len(training), (32,), generator=generator)]
+# A restarted rank begins at the present step, with the state of the other ranks.
+for step in model.steps(steps):
     optimizer.zero_grad()
-    loss = nn.functional.cross_entropy(model(images[batch]), labels[batch])
-    loss.backward()
+    # This loop has one batch, unless this rank stands in for a dead rank.
+    for inputs, targets in model.batches():
+        loss = nn.functional.cross_entropy(model(inputs), targets)
+        loss.backward()
     optimizer.step()
-    model.team.all_reduce(loss := loss.detach(), "average")
-    print(json.dumps({"step": model.step, "loss": loss.item(), "ranks": len(model.contributors)}), flush=True)
+    dist.all_reduce(loss := loss.detach(), dist.ReduceOp.AVG)
+    print(json.dumps({"step": step + 1, "loss": loss.item(), "ranks": len(model.contributors)}), flush=True)
 
 with torch.no_grad():
     accuracy = (network.eval()(images[test]).argmax(1) == labels[test]).float().mean().item()

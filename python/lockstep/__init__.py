@@ -5,16 +5,18 @@
     with lockstep.connect("store-6379") as client, client.lock("runway") as hold:
         print("This process has the lock, with the token", hold.token)
 
-`lockstep.torch` has the backend for PyTorch.
+`lockstep.torch`, `lockstep.transformers` and `lockstep.lightning` are for training.
 """
 
-from .calling import AsyncRemotePipeline, RemotePipeline
+from .calling import AsyncRemotePipeline, AsyncStream, RemotePipeline, Stream
 from .coordination import AsyncLock, Hold, Leader, Lock
 from .errors import (
+    BadInput,
     BarrierBroken,
     Error,
     Forked,
     HoldLost,
+    Interrupted,
     LockstepError,
     MethodError,
     Mismatch,
@@ -44,7 +46,9 @@ __all__ = [
     "AsyncMember",
     "AsyncProcess",
     "AsyncRemotePipeline",
+    "AsyncStream",
     "AsyncTeam",
+    "BadInput",
     "BarrierBroken",
     "Change",
     "Changes",
@@ -55,6 +59,7 @@ __all__ = [
     "Group",
     "Hold",
     "HoldLost",
+    "Interrupted",
     "Lagged",
     "Leader",
     "Lock",
@@ -75,6 +80,7 @@ __all__ = [
     "SetAside",
     "Stage",
     "StageFailed",
+    "Stream",
     "Team",
     "TimedOut",
     "UntypedMethodError",

@@ -99,7 +99,7 @@ class StageFields(ctypes.Structure):
     _fields_ = (
         ("name", c_char_p),
         ("inputs", POINTER(c_size_t)),
-        *((name, c_size_t) for name in ("input_count", "batch", "workers_min", "workers_max", "standby", "attempts")),
+        *((name, c_size_t) for name in ("input_count", "batch", "workers_min", "workers_max", "standby", "attempts", "concurrency")),
         *((name, c_double) for name in ("target_wait", "shrink_after", "timeout")),
     )
 
@@ -114,7 +114,15 @@ class Graph(ctypes.Structure):
         ("argument_count", c_size_t),
         ("stages", POINTER(StageFields)),
         ("stage_count", c_size_t),
+        ("signature", c_char_p),
+        ("release_time", ctypes.c_int64),
     )
+
+
+class Demand(ctypes.Structure):
+    """A `lockstep_demand`."""
+
+    _fields_ = (("pipeline", c_char_p), ("encoding", c_char_p), ("signature", c_char_p), ("wants_plain_results", c_int))
 
 
 class Items(ctypes.Structure):
@@ -155,13 +163,17 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "team_barrier": (Handle, c_uint64),
     "admit": (Handle, c_uint64),
     "transfer_state": (Handle, c_uint64, Bytes),
-    "caller": (Handle, c_uint64, c_char_p, c_char_p),
+    "caller": (Handle, c_uint64, POINTER(Demand)),
+    "consume": (None, c_uint64, c_uint64),
     "submit": (None, c_uint64, c_uint64, c_void_p, c_size_t, c_double),
     "withdraw": (None, c_uint64, c_uint64),
     "worker": (Handle, c_uint64, POINTER(Graph), c_size_t, c_uint64, c_char_p),
     "collect": (None, c_uint64, c_double, POINTER(Items)),
-    "reply": (None, c_uint64, c_void_p, c_size_t),
-    "fail": (None, c_uint64, c_char_p),
+    "reply": (None, c_uint64, c_uint64, c_void_p, c_size_t),
+    "fail": (None, c_uint64, c_uint64, c_char_p),
+    "yield": (None, c_uint64, c_uint64, c_char_p, c_size_t, c_int),
+    "ask": (None, c_uint64),
+    "drain": (None, c_uint64),
     "launcher": (Handle, c_uint64, POINTER(Graph), POINTER(c_size_t), c_size_t, c_uint64),
     "orders": (Handle, c_uint64),
 }

@@ -39,15 +39,16 @@ def finish(operation: Handle) -> Steps[Result]:
     return check((yield operation))
 
 
-def run(steps: Steps[T]) -> T:
-    """Runs the steps on this thread, without the GIL while it waits."""
+def run(steps: Steps[T], while_waiting: Callable[[], None] | None = None) -> T:
+    """Runs the steps on this thread, without the GIL while it waits. `while_waiting` runs now and then, and ends the wait if it raises."""
     wait, operation = library().lockstep_wait, None
     try:
         operation = next(steps)
         while True:
             result = Result()
             while not wait(operation, SLICE_SECONDS, result):
-                pass
+                if while_waiting:
+                    while_waiting()
             operation = steps.send(result)
     except StopIteration as end:
         return end.value  # type: ignore[no-any-return]

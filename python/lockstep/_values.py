@@ -16,15 +16,21 @@ from ._library import Handle, Items, library
 
 ENCODING = b"pickle"
 
-_VALUE, _MORE, _FAILURE = range(3)
+_VALUE, _MORE, _FAILURE, _BAD_INPUT = range(4)
+# The values of `lockstep_item_kind`.
+WHOLE, YIELDED, FOR_PLAIN_RESULT, CONSUMED, WITHDRAWN = range(5)
 # A `lockstep_piece` and a `lockstep_item`.
-_PIECE, _ITEM = struct.Struct("PNi0P"), struct.Struct("QPPNQ")
+_PIECE, _ITEM = struct.Struct("PNi0P"), struct.Struct("QPPNQi0P")
 # A smaller buffer stays inside the pickle. A larger one makes its value large enough for shared memory.
 _INLINE_BYTES_MAX = 32 << 10
 _ALIGNMENT = 64
 # A value begins with a pickle, with this byte, or with the zero of a table of buffers.
 _ARRAY = 1
 _PADDING = bytes(_ALIGNMENT)
+
+
+class EndOfStream:
+    """This class is the answer to a request whose result was a stream."""
 
 
 class _View(ctypes.Structure):
@@ -134,8 +140,12 @@ class Pieces:
             self._append(_PADDING[: -last % _ALIGNMENT], _MORE)
             self.entries.append(_PIECE.pack(_address(part), last := len(part), _MORE))
 
-    def add_failure(self, text: bytes) -> None:
-        self._append(text, _FAILURE)
+    def add_failure(self, text: bytes, *, is_bad_input: bool) -> None:
+        self._append(text, _BAD_INPUT if is_bad_input else _FAILURE)
+
+    @property
+    def size(self) -> int:
+        return sum(map(len, self._kept)) + sum(map(len, self._buffers))
 
 
 def decode(data: bytes | memoryview) -> Any:
@@ -153,8 +163,8 @@ def decode(data: bytes | memoryview) -> Any:
     return pickle.loads(parts[0], buffers=parts[1:])
 
 
-# The number of a request, and its encoded value or its error.
-Item = tuple[int, bytes | memoryview | errors.LockstepError]
+# The number of a request, its encoded value or its error, and the kind of the item.
+Item = tuple[int, bytes | memoryview | errors.LockstepError, int]
 
 
 def _error(code: bytes, message: bytes) -> errors.LockstepError:
@@ -186,9 +196,13 @@ class Endpoint:
         self._request.value, self._count.value, self._timeout.value = request, len(arguments.entries), timeout
         self._submit(self.handle, self._request, b"".join(arguments.entries), self._count, self._timeout)
 
-    def reply(self, results: Pieces) -> None:
+    def reply(self, ticket: int, results: Pieces) -> None:
+        self._request.value = ticket
         self._count.value = len(results.entries)
-        self._reply(self.handle, b"".join(results.entries), self._count)
+        self._reply(self.handle, self._request, b"".join(results.entries), self._count)
+
+    def send(self, ticket: int, piece: Pieces, *, is_last: bool) -> None:
+        library().lockstep_yield(self.handle, ticket, b"".join(piece.entries), len(piece.entries), is_last)
 
     def collect(self) -> list[Item]:
         """Returns the answers for a caller, or the inputs for a worker, if any arrive. Raises the error that has ended the endpoint."""
@@ -200,12 +214,12 @@ class Endpoint:
             return []
         items: list[Item] = []
         start = found.items
-        for request, code, address, size, owner in _ITEM.iter_unpack(_MEMORY[start : start + count * _ITEM.size]):
+        for request, code, address, size, owner, kind in _ITEM.iter_unpack(_MEMORY[start : start + count * _ITEM.size]):
             if owner:
                 memory = _Memory.from_address(address)
                 vars(memory)["owner"] = Handle(owner)
-                items.append((request, memoryview(memory).cast("B")[:size]))
+                items.append((request, memoryview(memory).cast("B")[:size], kind))
             else:
                 data = _MEMORY[address : address + size].tobytes()
-                items.append((request, _error(ctypes.string_at(code), data) if code else data))
+                items.append((request, _error(ctypes.string_at(code), data) if code else data, kind))
         return items

@@ -71,6 +71,23 @@ class StageFailed(LockstepError):
     """A stage has raised an exception for this request. A note has the traceback from the worker."""
 
 
+class BadInput(LockstepError, ValueError):
+    """A stage has rejected a request. A stage raises it, or returns it for one request, as `BadInput("The text is empty.")`.
+
+    The caller gets the same message, and over HTTP the status 400.
+    """
+
+    def __init__(self, message: str) -> None:
+        super().__init__("badInput", message)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return (BadInput, (str(self),))
+
+
+class Interrupted(LockstepError):
+    """A stream has lost its worker or its dispatcher after its first piece. A second run might give other pieces, so there is none."""
+
+
 class SetAside(LockstepError):
     """Several workers have died or hung while they ran this request, so the pipeline has given it up."""
 
@@ -122,6 +139,7 @@ _BY_CODE: dict[str, type[LockstepError]] = {
     "removed": Removed,
     "stageFailed": StageFailed,
     "setAside": SetAside,
+    "interrupted": Interrupted,
     "overloaded": Overloaded,
     "forked": Forked,
 }
@@ -131,4 +149,6 @@ GENERATE_AGAIN = "Generate the module again with `lockstep schema --python`."
 
 def from_code(code: str, message: str) -> LockstepError:
     """Returns the exception for an error of the C library."""
+    if code == "badInput":
+        return BadInput(message)
     return _BY_CODE.get(code, LockstepError)(code, f"{message} {GENERATE_AGAIN}" if code == "schemaMismatch" else message)

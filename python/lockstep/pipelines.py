@@ -22,8 +22,13 @@ import contextvars
 import ctypes
 import dataclasses
 import functools
+import hashlib
 import inspect
-from collections.abc import Callable, Sequence
+import io
+import os
+import re
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from pathlib import Path
 from typing import Any, Generic, NoReturn, ParamSpec, overload
 
 from . import _library
@@ -34,6 +39,19 @@ P = ParamSpec("P")
 
 # The results of the stages that the function of a pipeline has called so far; None outside such a function.
 _trace: contextvars.ContextVar[list[_Flow] | None] = contextvars.ContextVar("trace", default=None)
+
+
+# The batches that a worker of an `async` stage runs at a time by default.
+_ASYNC_CONCURRENCY = 100
+
+
+def is_stream(result: object) -> bool:
+    """Returns True for an iterator, except for a file in memory."""
+    return (
+        (hasattr(result, "__next__") or hasattr(result, "__anext__"))
+        and isinstance(result, Iterator | AsyncIterator)
+        and not isinstance(result, io.IOBase)
+    )
 
 
 @dataclasses.dataclass(eq=False)
@@ -50,28 +68,38 @@ class Stage:
     timeout: float
     attempts: int
     shares_memory: bool | None
+    concurrency: int | None
+
+    @functools.cached_property
+    def _instance(self) -> Callable[..., Any]:
+        return self.function() if isinstance(self.function, type) else self.function
+
+    @functools.cached_property
+    def _is_async(self) -> bool:
+        kind = self.function if isinstance(self.function, type) else type(self.function)
+        return any(map(inspect.iscoroutinefunction, (self.function, kind.__call__)))
 
     @functools.cached_property
     def loaded(self) -> Callable[..., Any]:
         """The function over a batch. The first use creates the instance of a class, which loads its model."""
-        function = self.function() if isinstance(self.function, type) else self.function
-        if not any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
-            return function
+        function = self._instance
         runner = asyncio.Runner()
-        return lambda *inputs: runner.run(function(*inputs))
+        return (lambda *inputs: runner.run(function(*inputs))) if self._is_async else function
 
-    def _results(self, *inputs: list[Any]) -> list[Any]:
-        """Runs a batch, and returns one result for each request."""
-        results = self.loaded(*inputs)
+    def _listed(self, results: Any, request_count: int) -> list[Any]:
+        """Returns the outcome of a batch as one result for each request."""
         if not isinstance(results, list):
             # Other iterables give callers wrong results: a generator may reuse a buffer, and a tuple or a table may hold columns.
             has_rows = hasattr(results, "__dlpack__") and getattr(results, "ndim", 0) > 0
             if not has_rows:
                 raise TypeError(
                     f'The stage "{self.name}" has returned a {type(results).__name__}. '
-                    "Return a list with one result for each request, or an array or a tensor with one row for each."
+                    "Return a list with one result for each request, or an array or a tensor with one row for each. "
+                    "To stream, return a list with one generator for each request."
                 )
             results = list(results)
+        if len(results) != request_count:
+            raise TypeError(f"It has returned {len(results)} results for {request_count} requests. Return one for each.")
         return results
 
     def __call__(self, *inputs: Any) -> Any:
@@ -107,6 +135,7 @@ def stage(
     timeout: float = 300,
     attempts: int = 3,
     shares_memory: bool | None = None,
+    concurrency: int | None = None,
 ) -> Callable[[Callable[..., Any]], Stage]: ...
 def stage(
     function: Callable[..., Any] | None = None,
@@ -121,13 +150,14 @@ def stage(
     timeout: float = 300,
     attempts: int = 3,
     shares_memory: bool | None = None,
+    concurrency: int | None = None,
 ) -> Any:
     """Makes a stage of a function, or of a class whose `__init__` loads a model and whose `__call__` is the function.
 
     The function gets one list for each input, and returns a list with one result for each request, in the same order. An array or a
     tensor counts as the list of its rows. The function may run more than once for a request, and only one result counts. If it raises, the
     halves of the batch run again until the request that has caused the exception is alone. It may also return an exception in place of a
-    request's result.
+    request's result. The last stage may return an iterator for a request, whose pieces reach the caller one by one.
 
     Args:
         name: The name on the live page and in errors. The default is the name of the function.
@@ -140,6 +170,8 @@ def stage(
         attempts: The number of workers that may die with one request before the request is set aside.
         shares_memory: True loads the model once for each host, and forks the workers. False loads it in each worker. None forks
             unless loading has started a thread, which a fork would lack, or has left a connection open, which the forks would share.
+        concurrency: The most batches that one worker has at a time, while they await or stream. The default is 100 for an `async`
+            function, and 1 for any other.
     """
     lower, upper = workers if isinstance(workers, tuple | list) else (workers, workers)
 
@@ -147,7 +179,9 @@ def stage(
         if not callable(function):
             raise TypeError(f"{function!r} is not a function or a class. Pass the options of a stage by name, as in `stage(batch=8)`.")
         title = name or getattr(function, "__name__", type(function).__name__)
-        return Stage(function, title, batch, (lower, upper), standby, target_wait, shrink_after, timeout, attempts, shares_memory)
+        return Stage(
+            function, title, batch, (lower, upper), standby, target_wait, shrink_after, timeout, attempts, shares_memory, concurrency
+        )
 
     return make if function is None else make(function)
 
@@ -175,7 +209,11 @@ class Pipeline(Generic[P]):
         stages: Each stage after those whose results it takes.
     """
 
-    def __init__(self, function: Callable[P, Any], name: str) -> None:
+    def __init__(self, function: Callable[P, Any], name: str, path: str = "/", files: Sequence[str | os.PathLike[str]] = ()) -> None:
+        if not re.fullmatch(r"/[\w./~:-]*", path) or path in ("/health", "/openapi.json") or isinstance(files, str):
+            raise ValueError(f'The pipeline "{name}" needs a `path` of its own that begins with a slash, and a list as its `files`.')
+        self.path = path
+        self.files = [Path(each) for each in files]
         self.name, self.signature, self.function = name, inspect.signature(function), function
         self.stages: list[Stage] = []
         self._inputs: list[list[int]] = []
@@ -219,13 +257,28 @@ class Pipeline(Generic[P]):
             return self.function(*arguments, **keywords)
         values = list(self.arguments(*arguments, **keywords))
         for stage, inputs in zip(self.stages, self._inputs, strict=True):
-            (result,) = stage._results(*([values[number]] for number in inputs))
+            (result,) = stage._listed(stage.loaded(*([values[number]] for number in inputs)), 1)
             if isinstance(result, Exception):
                 raise result
             values.append(result)
         return values[-1]
 
-    def _graph(self, version: str) -> _library.Graph:
+    @property
+    def _parameter_names(self) -> bytes:
+        return f"({', '.join(self.signature.parameters)})".encode()
+
+    @property
+    def _interface(self) -> bytes:
+        """The names of the parameters, and a hash of their annotations and defaults that is the same in all processes."""
+        parameters = self.signature.parameters.values()
+        ordered = [
+            each.replace(default=sorted(map(repr, each.default))) if isinstance(each.default, set | frozenset) else each
+            for each in parameters
+        ]
+        described = re.sub(r" at 0x\w+", "", repr(ordered))
+        return self._parameter_names + hashlib.sha256(described.encode()).hexdigest()[:16].encode()
+
+    def _graph(self, version: str, release_time: int) -> _library.Graph:
         stages = [
             _library.StageFields(
                 text(stage.name, "name"),
@@ -235,21 +288,33 @@ class Pipeline(Generic[P]):
                 *(count(bound, "workers") for bound in stage.workers),
                 count(stage.standby, "standby"),
                 count(stage.attempts, "attempts"),
+                count((_ASYNC_CONCURRENCY if stage._is_async else 1) if stage.concurrency is None else stage.concurrency, "concurrency"),
                 *(seconds(getattr(stage, option), option) for option in ("target_wait", "shrink_after", "timeout")),
             )
             for stage, inputs in zip(self.stages, self._inputs, strict=True)
         ]
         array = (_library.StageFields * len(stages))(*stages)
         return _library.Graph(
-            text(self.name, "name"), text(version, "version"), ENCODING, len(self.signature.parameters), array, len(stages)
+            text(self.name, "name"),
+            text(version, "version"),
+            ENCODING,
+            len(self.signature.parameters),
+            array,
+            len(stages),
+            self._interface,
+            release_time,
         )
 
 
 @overload
 def pipeline(function: Callable[P, Any], /) -> Pipeline[P]: ...
 @overload
-def pipeline(*, name: str) -> Callable[[Callable[P, Any]], Pipeline[P]]: ...
-def pipeline(function: Callable[P, Any] | None = None, /, *, name: str | None = None) -> Any:
+def pipeline(
+    *, name: str | None = None, path: str = "/", files: Sequence[str | os.PathLike[str]] = ()
+) -> Callable[[Callable[P, Any]], Pipeline[P]]: ...
+def pipeline(
+    function: Callable[P, Any] | None = None, /, *, name: str | None = None, path: str = "/", files: Sequence[str | os.PathLike[str]] = ()
+) -> Any:
     """Makes a pipeline of a function that passes its arguments through stages.
 
     The function runs once, to find the graph. Stages that take the same value run side by side, and a stage with several inputs is a join.
@@ -257,5 +322,11 @@ def pipeline(function: Callable[P, Any] | None = None, /, *, name: str | None = 
 
     Args:
         name: The name of the pipeline in its cluster. The default is the name of the function.
+        path: A further path at which `lockstep serve` takes requests, such as "/v1/chat/completions".
+        files: The files and folders from which the stages load their models. Their contents are a part of the version.
     """
-    return Pipeline(function, name or function.__name__) if function else lambda function: Pipeline(function, name or function.__name__)
+
+    def make(function: Callable[P, Any]) -> Pipeline[P]:
+        return Pipeline(function, name or function.__name__, path, files)
+
+    return make(function) if function else make

@@ -90,6 +90,7 @@ extension Graph {
             }
             var options = StageOptions(batch: stage.batch, workers: stage.workers_min...stage.workers_max)
             options.standby = stage.standby
+            options.concurrency = stage.concurrency
             options.attempts = stage.attempts
             options.targetWait = Duration(timeout: stage.target_wait) ?? options.targetWait
             options.shrinkAfter = Duration(timeout: stage.shrink_after) ?? options.shrinkAfter
@@ -102,6 +103,17 @@ extension Graph {
             name: String(text: graph.name), version: String(text: graph.version),
             encoding: String(text: graph.encoding), argumentCount: graph.argument_count,
             stages: stages)
+        signature = try String(text: graph.signature)
+        releaseTime = graph.release_time
+    }
+}
+
+extension Demand {
+    init(_ demand: UnsafePointer<lockstep_demand>?) throws {
+        let demand = try required(demand)
+        try self.init(
+            pipeline: String(text: demand.pipeline), encoding: String(text: demand.encoding),
+            signature: String(text: demand.signature), wantsPlainResults: demand.wants_plain_results != 0)
     }
 }
 
@@ -121,10 +133,13 @@ extension [Value] {
             let further = rest.dropFirst().prefix { $0.kind == LOCKSTEP_MORE.rawValue }.count
             let parts = rest.prefix(1 + further).map { UnsafeRawBufferPointer(start: $0.data, count: $0.size) }
             rest = rest.dropFirst(1 + further)
-            append(
-                first.kind == LOCKSTEP_FAILURE.rawValue
-                    ? .failure(PipelineError(.stageFailed, String(decoding: parts[0], as: UTF8.self)))
-                    : Value(copying: parts))
+            switch UInt32(truncatingIfNeeded: first.kind) {
+            case LOCKSTEP_FAILURE.rawValue:
+                append(.failure(PipelineError(.stageFailed, String(decoding: parts[0], as: UTF8.self))))
+            case LOCKSTEP_BAD_INPUT.rawValue:
+                append(.failure(PipelineError(.badInput, String(decoding: parts[0], as: UTF8.self))))
+            default: append(Value(copying: parts))
+            }
         }
     }
 }
@@ -137,12 +152,12 @@ final class CItems: @unchecked Sendable {
     private var allocations: [UnsafeMutableRawPointer] = []
 
     /// - Throws: An error if a buffer cannot be mapped, and `mustBeValues` is true.
-    init(_ answers: [Caller.Answer], mustBeValues: Bool) throws {
+    init(_ answers: [Item], mustBeValues: Bool) throws {
         let items = UnsafeMutableBufferPointer<lockstep_item>.allocate(capacity: max(1, answers.count))
         allocations.append(UnsafeMutableRawPointer(items.baseAddress!))
-        for (index, (request, value)) in answers.enumerated() {
+        for (index, answer) in answers.enumerated() {
             do {
-                items[index] = try item(value)
+                items[index] = try item(answer.value)
             } catch  where mustBeValues {
                 for item in items[..<index] { Handles.remove(item.memory)?.free() }
                 throw error
@@ -151,7 +166,8 @@ final class CItems: @unchecked Sendable {
                 items[index] = item(Array(message.utf8))
                 items[index].error_code = text(code)
             }
-            items[index].request = request
+            items[index].request = answer.request
+            items[index].kind = answer.kind.rawValue
         }
         fields.items = UnsafePointer(items.baseAddress)
         fields.count = answers.count
@@ -172,7 +188,7 @@ final class CItems: @unchecked Sendable {
             let mapping = try SharedBuffer.Mapping(buffer)
             return lockstep_item(
                 request: 0, error_code: nil, data: mapping.memory.baseAddress, size: buffer.count,
-                memory: Handles.keep(mapping))
+                memory: Handles.keep(mapping), kind: 0)
         case .failure(let error): throw error
         case .kept, .lost: throw PipelineError.misplaced
         }
@@ -182,7 +198,7 @@ final class CItems: @unchecked Sendable {
         let memory = UnsafeMutableRawPointer.allocate(byteCount: max(1, bytes.count), alignment: 16)
         memory.copyMemory(from: bytes, byteCount: bytes.count)
         allocations.append(memory)
-        return lockstep_item(request: 0, error_code: nil, data: memory, size: bytes.count, memory: 0)
+        return lockstep_item(request: 0, error_code: nil, data: memory, size: bytes.count, memory: 0, kind: 0)
     }
 
     private func text(_ text: String) -> UnsafePointer<CChar> {

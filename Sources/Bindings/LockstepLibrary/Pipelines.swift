@@ -30,11 +30,11 @@ private final class Collector: Resource {
         switch source {
         case .caller(let caller): return try CItems(caller.answers(until: deadline) ?? [], mustBeValues: false)
         case .worker(let worker):
-            let inputs = try worker.nextBatch(until: deadline) ?? []
+            let inputs = try worker.items(until: deadline) ?? []
             do {
-                return try CItems(inputs.map { (0, $0) }, mustBeValues: true)
+                return try CItems(inputs, mustBeValues: true)
             } catch {
-                worker.fail(CResult.describe(error).message)
+                worker.fail(inputs[0].request, CResult.describe(error).message)
                 return try CItems([], mustBeValues: true)
             }
         }
@@ -55,11 +55,11 @@ private func client(_ handle: UInt64) throws -> Client {
 }
 
 @_cdecl("lockstep_caller")
-package func openCaller(_ handle: UInt64, _ pipeline: UnsafePointer<CChar>?, _ encoding: UnsafePointer<CChar>?)
+package func openCaller(_ handle: UInt64, _ given: UnsafePointer<lockstep_demand>?)
     -> UInt64
 {
     Handles.begin {
-        let caller = try Caller(of: String(text: pipeline), encoding: String(text: encoding), client(handle))
+        let caller = try Caller(Demand(given), client(handle))
         return { Outcome(opened: Collector(.caller(caller)), number: UInt64(caller.descriptor)) }
     }
 }
@@ -77,6 +77,11 @@ package func withdrawRequest(_ handle: UInt64, _ request: UInt64) {
     if case .caller(let caller) = Collector[handle]?.source { caller.cancel(request) }
 }
 
+@_cdecl("lockstep_consume")
+package func consumePiece(_ handle: UInt64, _ request: UInt64) {
+    if case .caller(let caller) = Collector[handle]?.source { caller.consume(request) }
+}
+
 @_cdecl("lockstep_worker")
 package func openWorker(
     _ handle: UInt64, _ graph: UnsafePointer<lockstep_graph>?, _ stage: Int, _ launcher: UInt64,
@@ -89,7 +94,7 @@ package func openWorker(
         let launched = launcher == 0 ? nil : Launched(by: launcher, process: getpid())
         return {
             let worker = try await Worker(of: graph, stage: stage, client, launched: launched, listeningAt: address)
-            return Outcome(opened: Collector(.worker(worker)))
+            return Outcome(opened: Collector(.worker(worker)), number: UInt64(worker.descriptor))
         }
     }
 }
@@ -108,17 +113,35 @@ package func collectItems(_ handle: UInt64, _ timeout: Double, _ items: UnsafeMu
     items?.pointee = Collector[handle]?.collect(until: Duration(timeout: timeout)?.deadline ?? .max) ?? notOpen.fields
 }
 
+private func worker(_ handle: UInt64) -> Worker? {
+    if case .worker(let worker) = Collector[handle]?.source { worker } else { nil }
+}
+
 @_cdecl("lockstep_reply")
-package func replyToBatch(_ handle: UInt64, _ pieces: UnsafePointer<lockstep_piece>?, _ count: Int) {
-    if case .worker(let worker) = Collector[handle]?.source {
-        worker.finish(with: [Value](pieces: pieces, count: count))
-    }
+package func replyToBatch(_ handle: UInt64, _ ticket: UInt64, _ pieces: UnsafePointer<lockstep_piece>?, _ count: Int) {
+    worker(handle)?.finish(ticket, with: [Value](pieces: pieces, count: count))
 }
 
 @_cdecl("lockstep_fail")
-package func failBatch(_ handle: UInt64, _ reason: UnsafePointer<CChar>?) {
-    if case .worker(let worker) = Collector[handle]?.source { worker.fail(reason.map { String(cString: $0) } ?? "") }
+package func failBatch(_ handle: UInt64, _ ticket: UInt64, _ reason: UnsafePointer<CChar>?) {
+    worker(handle)?.fail(ticket, reason.map { String(cString: $0) } ?? "")
 }
+
+@_cdecl("lockstep_yield")
+package func yieldValues(
+    _ handle: UInt64, _ ticket: UInt64, _ pieces: UnsafePointer<lockstep_piece>?, _ count: Int, _ isLast: Int32
+) {
+    let values = [Value](pieces: pieces, count: count)
+    for (index, value) in values.enumerated() {
+        worker(handle)?.yield(value, for: ticket, isLast: isLast != 0 && index == values.count - 1)
+    }
+}
+
+@_cdecl("lockstep_ask")
+package func askForBatch(_ handle: UInt64) { worker(handle)?.ask() }
+
+@_cdecl("lockstep_drain")
+package func drainWorker(_ handle: UInt64) { worker(handle)?.leave() }
 
 @_cdecl("lockstep_launcher")
 package func openLauncher(

@@ -24,7 +24,8 @@ struct LockstepCommand: AsyncParsableCommand {
             """,
         version: "0.1.0",
         subcommands: [
-            StoreCommand.self, MountCommand.self, ServeCommand.self, StatusCommand.self, MembersCommand.self,
+            StoreCommand.self, MountCommand.self, ServeCommand.self, RunCommand.self, StatusCommand.self,
+            MembersCommand.self,
             DrainCommand.self, RemoveCommand.self, GroupCommand.self,
             ShardsCommand.self, SchemaCommand.self, LogCommand.self, MirrorCommand.self, DoctorCommand.self,
             CertificateCommand.self,

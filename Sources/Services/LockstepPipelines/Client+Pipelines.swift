@@ -13,19 +13,19 @@ extension Client {
     public func pipeline<Input, Output>(
         _ name: String, from input: Input.Type = Input.self, to output: Output.Type = Output.self
     ) throws -> RemotePipeline<Input, Output> {
-        RemotePipeline(calls: try PendingCalls(Caller(of: name, encoding: swiftEncoding, self)))
+        RemotePipeline(calls: try PendingCalls(Caller(Demand(pipeline: name, encoding: swiftEncoding), self)))
     }
 
     /// Runs the stages of a pipeline until the task is cancelled. The workers come and go without a view change.
     ///
     /// - Parameters:
-    ///   - pipeline: The pipeline. All its workers must have the same version and the same graph.
+    ///   - pipeline: The pipeline. A new version takes the requests as soon as each of its stages has a worker.
     ///   - stages: The names of the stages that this process runs; nil for all.
     ///   - workers: The number of workers for each stage, from 1 to 1024. They share the memory that the stage's closure has captured.
     ///   - host: A name or an address at which other hosts reach this process, on any port. With it, workers fetch large results from
     ///     this process. Without it, large results between two hosts pass through the dispatcher.
-    /// - Throws: `CancellationError` at the end; ``PipelineError`` with ``PipelineError/Code/mismatch`` if the pipeline runs with another
-    ///   version or graph; `LockstepError` if the client is closed.
+    /// - Throws: `CancellationError` at the end; ``PipelineError`` with ``PipelineError/Code/mismatch`` if this version runs with another
+    ///   graph; `LockstepError` if the client is closed.
     public func serve<Input, Output>(
         _ pipeline: Pipeline<Input, Output>, stages: [String]? = nil, workers: Int = 1, listeningAt host: String? = nil
     ) async throws {
@@ -61,14 +61,20 @@ extension Worker {
     func run(_ function: StageFunction, inputCount: Int) async throws {
         let queue = DispatchQueue(label: "lockstep-worker")
         defer { close() }
-        while true {
-            let inputs = try await nextBatch(on: queue)
-            do {
-                finish(with: try await function.run(inputs, inputCount))
-            } catch {
-                // The error of a cancelled stage says nothing about its requests, so another worker runs them.
-                try Task.checkCancellation()
-                fail("\(error)")
+        try await withThrowingDiscardingTaskGroup { batches in
+            while true {
+                let items = try await items(on: queue)
+                guard let first = items.first, first.kind != .withdrawn, first.kind != .consumed else { continue }
+                batches.addTask { [self] in
+                    do {
+                        finish(first.request, with: try await function.run(items.map(\.value), inputCount))
+                    } catch {
+                        // The error of a cancelled stage says nothing about its requests, so another worker runs them.
+                        try Task.checkCancellation()
+                        fail(first.request, "\(error)")
+                    }
+                }
+                ask()
             }
         }
     }

@@ -23,8 +23,12 @@ package struct Graph: Sendable, Hashable, Codable {
     private static let stageCounts = 1...48
 
     package let name: String
-    /// The identity of the stages' code. All workers must have the same, so that no request runs through two versions.
+    /// The identity of the stages' code. A request runs only on workers of one version.
     package let version: String
+    /// The nanoseconds since 1970 at which the version was started. Of two versions, the later one gets the requests.
+    package var releaseTime: Int64 = 0
+    /// A description of the parameters, by which a caller finds the versions that understand its arguments.
+    package var signature = ""
     /// The name of the format of the values, such as "pickle". All workers and callers must use the same.
     package let encoding: String
     package let argumentCount: Int
@@ -47,7 +51,9 @@ package struct Graph: Sendable, Hashable, Codable {
 
     /// Returns true if the graphs differ at most in their options.
     func fits(_ other: Graph) -> Bool {
-        (version, encoding, argumentCount) == (other.version, other.encoding, other.argumentCount)
+        (version, signature, encoding, argumentCount) == (
+            other.version, other.signature, other.encoding, other.argumentCount
+        )
             && stages.elementsEqual(other.stages) { $0.name == $1.name && $0.inputs == $1.inputs }
     }
 

@@ -15,8 +15,8 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
     ///
     /// - Parameters:
     ///   - name: The name by which workers and callers find each other.
-    ///   - version: The identity of the stages' code and models, in 1 to 64 bytes. A worker is refused while workers of another version
-    ///     run. The default identifies the build of this program.
+    ///   - version: The identity of the stages' code and models, in 1 to 64 bytes. A request runs through one
+    ///     version. The default identifies the build of this program.
     ///   - body: The closure that passes the argument through the stages.
     /// - Throws: ``PipelineError`` with ``PipelineError/Code/invalid`` if a name or an option is out of bounds, a stage is used twice,
     ///   or a stage does not lead to the result.
@@ -48,7 +48,9 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
                 """)
         }
         let version = version ?? versionOfBuild
-        graph = try Graph(name: name, version: version, encoding: swiftEncoding, argumentCount: 1, stages: stages)
+        var graph = try Graph(name: name, version: version, encoding: swiftEncoding, argumentCount: 1, stages: stages)
+        graph.releaseTime = Int64(Timestamp.present.nanoseconds)
+        self.graph = graph
         self.functions = functions
     }
 

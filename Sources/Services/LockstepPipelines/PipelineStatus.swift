@@ -26,6 +26,8 @@ public struct PipelineStatus: Sendable, Hashable, Codable {
 
     /// The pipeline's name.
     public let name: String
+    /// The version that gets the new requests. All figures are those of this version.
+    public let version: String
     /// The stages, each after those whose results it takes.
     public let stages: [Stage]
     /// The results in a second.

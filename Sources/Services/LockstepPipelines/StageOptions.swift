@@ -4,6 +4,8 @@ public struct StageOptions: Sendable, Hashable, Codable {
     public var batch: Int
     /// The bounds of the pool's size, which is the number of workers that may run at a time. Further workers are on standby.
     public var workers: ClosedRange<Int>
+    /// The most batches that one worker runs at a time, from 1 to 1024. Raise it for a stage that mostly awaits other services.
+    public var concurrency = 1
     /// The number of standby workers that `lockstep serve` keeps ready, within the upper bound of ``workers``.
     public var standby = 1
     /// The pool grows by one worker when a request has waited for this time, and at most once in this time.
@@ -35,6 +37,9 @@ public struct StageOptions: Sendable, Hashable, Codable {
             return "`workers` is \(workers); the lower bound must be at least 0, and the upper bound from 1 to 1024."
         }
         if !(0...Self.workersMax).contains(standby) { return "`standby` is \(standby); it must be from 0 to 1024." }
+        if !(1...Self.batchMax).contains(concurrency) {
+            return "`concurrency` is \(concurrency); it must be from 1 to 1024."
+        }
         if attempts < 2 { return "`attempts` is \(attempts); it must be at least 2." }
         let times = [("target wait", targetWait), ("time before shrinking", shrinkAfter), ("timeout", timeout)]
         return times.first { !Self.times.contains($1) }

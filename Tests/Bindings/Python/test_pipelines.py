@@ -1,17 +1,13 @@
 import asyncio
 import base64
 import concurrent.futures
-import json
 import os
 import re
 import signal
 import socket
 import subprocess
 import sys
-import textwrap
 import time
-import urllib.error
-import urllib.request
 from pathlib import Path
 
 import lockstep
@@ -19,6 +15,7 @@ import numpy as np
 import pytest
 from conftest import COMMAND, Processes
 from lockstep._library import binary
+from served import Served, eventually
 
 from harness.ports import free_ports
 
@@ -61,56 +58,6 @@ class Join:
 def app(order: str, value: bytes = None):
     return Join(act(order), double(value))
 """
-
-
-class Served:
-    """A running `lockstep serve`."""
-
-    def __init__(self, processes, folder, source, *options, **variables):
-        (folder / "app.py").write_text(textwrap.dedent(source))
-        # The next port is the monitoring port.
-        self.port, _ = free_ports(2)
-        self.cluster = variables.get("LOCKSTEP_CLUSTER", f"serve-{self.port}")
-        self.process = processes.start([*COMMAND, "serve", folder / "app.py", f"--port={self.port}", *options], **variables)
-        assert "runs in the cluster" in self.process.stdout.readline()
-
-    def post(self, body, query="", **headers):
-        headers = {"Content-Type": "application/json"} | {key.replace("_", "-"): value for key, value in headers.items()}
-        data = body if isinstance(body, bytes) else json.dumps(body).encode()
-        try:
-            response = urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{self.port}/{query}", data, headers), timeout=60)
-        except urllib.error.HTTPError as error:
-            response = error
-        with response:
-            return response.status, json.load(response)
-
-    def is_healthy(self):
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/health", timeout=60):
-                return True
-        except urllib.error.HTTPError as error:
-            error.close()
-            return False
-
-    def status(self):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port + 1}/status.json", timeout=60) as response:
-            return json.load(response)
-
-    def processes(self, prefix):
-        """Returns the IDs of the descendants whose names have a prefix."""
-        found, parents = [], [self.process.pid]
-        for parent in parents:
-            try:
-                parents += map(int, Path(f"/proc/{parent}/task/{parent}/children").read_text().split())
-                found += [parent] * Path(f"/proc/{parent}/comm").read_text().startswith(prefix)
-            except (FileNotFoundError, ProcessLookupError):
-                pass
-        return found
-
-
-def eventually(condition):
-    while not condition():
-        time.sleep(0.02)
 
 
 @pytest.fixture(scope="module")
@@ -169,49 +116,6 @@ def test_the_results_of_a_batch_are_a_list_or_the_rows_of_an_array(processes, tm
     lazy = lockstep.stage(lambda values: iter(values))
     with pytest.raises(TypeError, match="Return a list"):
         lockstep.pipeline(lambda value: lazy(value))(1)
-
-
-VOCABULARY_APP = """
-import lockstep
-
-@lockstep.stage(workers=1)
-def look_up(numbers):
-    from language import tables
-    return [tables.WORDS[number] for number in numbers]
-
-app = lockstep.pipeline(name="app")(lambda number: look_up(number))
-"""
-
-
-def write_vocabulary(folder, word):
-    (folder / "language").mkdir(parents=True, exist_ok=True)
-    (folder / "language/tables.py").write_text("from .words import WORDS")
-    (folder / "language/words.py").write_text(f"WORDS = [{word!r}]")
-    return folder
-
-
-def test_a_host_with_other_code_is_refused_unless_it_names_the_running_version(processes, tmp_path):
-    first = Served(processes, write_vocabulary(tmp_path / "first", "yes"), VOCABULARY_APP)
-    Served(processes, write_vocabulary(tmp_path / "same", "yes"), VOCABULARY_APP, "--client", LOCKSTEP_CLUSTER=first.cluster)
-    commented = VOCABULARY_APP + "# A comment."
-    for word, source in [("no", VOCABULARY_APP), ("yes", commented)]:
-        folder = write_vocabulary(tmp_path / word, word)
-        (folder / "app.py").write_text(source)
-        command = [*COMMAND, "serve", folder / "app.py", "--client", "--no-http"]
-        ended = subprocess.run(command, env=os.environ | {"LOCKSTEP_CLUSTER": first.cluster}, capture_output=True, text=True)
-        assert ended.returncode == 1
-        version = re.search(r'runs with the version "(\w+)"', ended.stderr)[1]
-    named = Served(processes, folder, commented, "--client", f"--pipeline-version={version}", LOCKSTEP_CLUSTER=first.cluster)
-    assert first.post({"number": 0}) == named.post({"number": 0}) == (200, "yes")
-
-
-def test_a_worker_never_imports_a_file_that_has_changed_since_the_start(processes, tmp_path):
-    served = Served(processes, write_vocabulary(tmp_path, "yes"), VOCABULARY_APP)
-    write_vocabulary(tmp_path, "no")
-    status, answer = served.post({"number": 0})
-    assert status == 500 and 'words.py" has changed' in answer["message"]
-    write_vocabulary(tmp_path, "yes")
-    assert served.post({"number": 0}) == (200, "yes")
 
 
 def test_http_drops_no_field_of_a_request_and_no_entry_of_a_result(processes, tmp_path):
@@ -370,7 +274,7 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
     assert served.post({"order": "fine"})[0] == 401
     with lockstep.connect(served.cluster) as client, concurrent.futures.ThreadPoolExecutor() as pool:
         remote = client.pipeline("app")
-        for prefix in ["lockstep-front", "s:"]:
+        for prefix in ["lockstep-member", "lockstep-front", "s:", "lockstep-rel"]:
             answers = [pool.submit(remote, "rest", number) for number in range(3)]
             for process in served.processes(prefix):
                 os.kill(process, signal.SIGKILL)
@@ -400,11 +304,11 @@ def test_three_hosts_serve_again_after_two_of_their_members_have_restarted_at_on
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         hosts = list(pool.map(start, range(3)))
-        fronts = [host.processes("lockstep-front")[0] for host in hosts[:2]]
+        members = [host.processes("lockstep-member")[0] for host in hosts[:2]]
         assert hosts[2].is_healthy()
         for number in (signal.SIGSTOP, signal.SIGKILL):
-            for front in fronts:
-                os.kill(front, number)
+            for member in members:
+                os.kill(member, number)
         eventually(lambda: not hosts[2].is_healthy())
         assert hosts[0].post({"x": 1}) == (200, 1)
         eventually(hosts[2].is_healthy)
@@ -420,7 +324,7 @@ def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, 
     time.sleep(0.5)
     (worker,) = served.processes("w:")
     os.kill(worker, signal.SIGSTOP)
-    os.kill(*served.processes("lockstep-front"), signal.SIGKILL)
+    os.kill(*served.processes("lockstep-member"), signal.SIGKILL)
     eventually(lambda: worker not in served.processes("w:"))
     assert served.post({"x": 2}) == (200, 2)
 

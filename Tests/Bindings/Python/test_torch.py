@@ -52,10 +52,21 @@ def test_the_backend_gives_the_results_of_gloo_and_trains_ddp(processes, tmp_pat
             dist.scatter(j := torch.zeros(2), list(own.split(2)) if root else None, 1, group)
             dist.all_gather_object(k := [None] * 3, {"rank": "x" * rank}, group)
             dist.reduce_scatter(l := torch.zeros(2), list(own.split(2)), group=group)
+            dist.all_reduce(m := own.int(), dist.ReduceOp.BXOR, group)
+            dist.broadcast(n := torch.complex(own, -own)[::2].clone(), 2, group)
+            dist.all_gather_coalesced(o := [empties(6, 2) for _ in range(3)], [own, own[:2]], group)
+            sends = [dist.isend(own + tag, (rank + 1) % 3, group, tag) for tag in (1, 2)]
+            p = empties(6, 6)
+            senders = [dist.recv(p[0], None, group, tag=2), dist.recv(p[1], (rank - 1) % 3, group, tag=1)]
+            assert all(each.wait() for each in sends)
+            dist.monitored_barrier(group)
             dist.barrier(group)
-            return repr([a, b, c, root and d, e, f, g, h, i, j, k, l])
+            return repr([a, b, c, root and d, e, f, g, h, i, j, k, l, m, n, o, p, senders])
 
         assert results(None) == results(dist.new_group(backend="gloo"))
+        groups = [dist.new_group(), dist.new_group()]
+        for work in [dist.all_reduce(torch.ones(1), group=groups[(rank + turn) % 2], async_op=True) for turn in range(2)]:
+            assert work.get_future().wait()[0] == 3
         pair = dist.new_group([0, 2])
         if rank != 1:
             dist.all_reduce(both := torch.tensor([rank + 1]), group=pair)
@@ -68,7 +79,8 @@ def test_the_backend_gives_the_results_of_gloo_and_trains_ddp(processes, tmp_pat
         print(digest(model.state_dict()))
         if rank == 2:
             os._exit(0)
-        for attempt in [lambda: dist.all_reduce(torch.zeros(1)), lambda: model(torch.rand(5, 4)).sum().backward()]:
+        zero = torch.zeros(1)
+        for attempt in [lambda: dist.all_reduce(zero), lambda: dist.recv(zero, 2), lambda: model(torch.rand(5, 4)).sum().backward()]:
             try:
                 attempt()
             except Exception as error:
@@ -77,7 +89,7 @@ def test_the_backend_gives_the_results_of_gloo_and_trains_ddp(processes, tmp_pat
         """
     ranks = [processes.python(BEGIN + source, f"file://{tmp_path}/store", rank) for rank in range(3)]
     first, second, third = (each.stdout.read() for each in ranks)
-    assert first == second == third + "True\nTrue\n" and len(third) == 41
+    assert first == second == third + "True\n" * 3 and len(third) == 41
     assert [each.wait() for each in ranks] == [0, 0, 0]
 
 
@@ -93,16 +105,15 @@ def test_ranks_that_are_killed_and_restarted_end_with_equal_bits(processes, name
                 return self.body(inputs) + (self.rare(inputs) if rank == 1 else 0)
 
         dist.barrier()
-        lockstep.torch._PIECE_BYTES = 4096
+        lockstep.torch._tensors.PIECE_BYTES = 4096
         network = Network()
         optimizer = torch.optim.Adam(network.parameters())
         scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, __import__("numpy").float64(0.999))
         model = lockstep.torch.ElasticDDP(network, optimizer, scheduler, find_unused_parameters=True, bucket_cap_mb=0.001 * (rank + 1))
         # A program that resumes from a checkpoint does this on a restarted rank too.
-        model.step = 0
         torch.nn.init.ones_(network.body[0].weight)
         last, since = None, 0
-        while True:
+        for step in model.steps(10**9):
             optimizer.zero_grad()
             with model.no_sync():
                 model(torch.rand(16, 8)).square().mean().backward()
@@ -111,7 +122,7 @@ def test_ranks_that_are_killed_and_restarted_end_with_equal_bits(processes, name
             scheduler.step()
             last, since = model.contributors, since + 1 if model.contributors == last else 0
             if since == 5:
-                print(sorted(last), model.step, scheduler.get_last_lr(), digest(network.state_dict(), optimizer.state_dict()))
+                print(sorted(last), step, scheduler.get_last_lr(), digest(network.state_dict(), optimizer.state_dict()))
         """
 
     def start(rank):
@@ -144,7 +155,7 @@ def test_the_average_is_over_the_survivors_and_another_model_is_refused(processe
         each.stdout.read() for each in [processes.python(BEGIN + source, f"lockstep://{name}", rank) for rank in range(3)]
     )
     assert first == second == "[[1.5, 1.5]] (0, 1)\n"
-    assert "weight torch.float32 [2, 1] here, and weight torch.float32 [1, 2] on the other ranks" in third
+    assert '"weight": torch.float32 [2, 1] here, and torch.float32 [1, 2] on the other ranks' in third
 
 
 def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leaves(processes, name):
@@ -154,9 +165,10 @@ def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leave
         dist.init_process_group("lockstep", init_method=sys.argv[1], rank=rank, world_size=3)
         network = torch.nn.Linear(2, 1)
         model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
-        if rank == 1:
+        if rank == 0:
             torch.nn.init.zeros_(network.weight)
         try:
+            model.begin_step()
             model(torch.ones(2)).sum().backward()
             print(model.contributors)
         except lockstep.Mismatch:
@@ -165,7 +177,7 @@ def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leave
     ranks = [processes.python(BEGIN + source, f"lockstep://{name}", rank) for rank in range(2)]
     assert processes.python(dying, name).wait() == 0
     ranks.append(processes.python(BEGIN + source, f"lockstep://{name}", 2))
-    assert [each.stdout.read() for each in ranks] == ["(0, 2)\n", "differs\n", "(0, 2)\n"]
+    assert [each.stdout.read() for each in ranks] == ["differs\n", "(1, 2)\n", "(1, 2)\n"]
 
 
 def test_each_option_gives_the_results_of_ddp_over_gloo(processes, tmp_path):
@@ -207,7 +219,7 @@ def test_each_option_gives_the_results_of_ddp_over_gloo(processes, tmp_path):
             {"broadcast_buffers": False},
             {"broadcast_buffers": False, "forward_sync_buffers": True},
         ]
-        assert set().union(*cases) == set(lockstep.torch._OPTIONS)
+        assert set().union(*cases) == set(lockstep.torch._ddp.OPTIONS)
         for number, options in enumerate(cases):
             torch.testing.assert_close(train("lockstep", number, options), train("gloo", number, options))
         dist.destroy_process_group()
@@ -266,7 +278,7 @@ def test_any_weight_learning_rate_or_object_that_differs_is_noticed(processes, n
                     network[1].weight.data[-1, -1] += 1
                 if rank == 1 and fault == "rate":
                     optimizer.param_groups[0]["lr"] /= 2
-                while model.step < 16:
+                for _ in model.steps(16):
                     optimizer.zero_grad()
                     model(torch.ones(1)).backward()
                     optimizer.step()
@@ -274,7 +286,7 @@ def test_any_weight_learning_rate_or_object_that_differs_is_noticed(processes, n
                 print("finished")
             except lockstep.Mismatch as error:
                 print(error)
-            dist.barrier()
+            dist.barrier(async_op=True).wait()
             dist.destroy_process_group()
             dist.init_process_group("lockstep", init_method=sys.argv[1], rank=rank, world_size=3)
         """
@@ -282,7 +294,7 @@ def test_any_weight_learning_rate_or_object_that_differs_is_noticed(processes, n
     for rank, process in enumerate(ranks):
         none, seed, position, weight, rate = process.stdout.read().splitlines()
         assert none == "finished"
-        assert "The Loader" in seed and "at step 0" in seed
+        assert "The Loader" in seed and "at the start" in seed
         assert "The Loader" in position and "at step 1." in position
         assert ("its weights" if rank == 1 else "finished") in weight
         assert ("its learning rates" if rank == 1 else "finished") in rate

@@ -4,6 +4,8 @@ import Testing
 
 @testable import LockstepPipelines
 
+let anyVersion = Demand(pipeline: "p", encoding: "")
+
 /// A dispatcher with one pipeline of one stage, a caller as peer 1, and a clock in milliseconds.
 private final class Bench {
     let dispatcher = Dispatcher(loadMax: .init(bytes: 1 << 20, buffers: 0))
@@ -21,10 +23,10 @@ private final class Bench {
             name: "p", version: "1", encoding: "", argumentCount: 1,
             stages: [.init(name: "s", inputs: [0], options: options)])
         for worker in workers { add(worker) }
-        send(.hello(.caller(pipeline: "p", encoding: "")), from: 1)
+        send(.hello(.caller(anyVersion)), from: 1)
     }
 
-    var pool: Pool { dispatcher.routes["p"]!.pools[0] }
+    var pool: Pool { dispatcher.routes.first!.pools[0] }
 
     func add(_ worker: Peer, launcher: UInt64 = 7) {
         send(.hello(.worker(graph, stage: 0, Launched(by: launcher, process: Int32(worker)))), from: worker)
@@ -38,7 +40,14 @@ private final class Bench {
     }
 
     func finish(_ worker: Peer) {
-        send(.results, batches.removeValue(forKey: worker)?.map { .bytes([$0]) } ?? [], from: worker)
+        send(
+            .results(ticket(of: worker)), batches.removeValue(forKey: worker)?.map { .bytes([$0]) } ?? [], from: worker)
+    }
+
+    func fail(_ worker: Peer) { send(.failed(ticket(of: worker), PipelineError(.stageFailed, "")), from: worker) }
+
+    private func ticket(of worker: Peer) -> UInt64 {
+        dispatcher.routes.compactMap { $0.pools[0].workers[worker]?.batches.last?.tickets.lowerBound }.first ?? 0
     }
 
     func kill(_ worker: Peer) {
@@ -73,8 +82,8 @@ private final class Bench {
                     answers[number] = if case .failure(let error) = value { .some(error.code) } else { .some(nil) }
                 }
             case .orders(let orders):
-                self.orders[peer] = orders[0]
-                dismissed += orders[0].dismissed
+                self.orders[peer] = orders.stages[0]
+                dismissed += orders.stages[0].dismissed
             case .refusal: refusals.append(peer)
             default: break
             }
@@ -89,7 +98,7 @@ struct DispatcherTests {
         let bench = try Bench(StageOptions(workers: 1...1), workers: [10])
         bench.submit(1...1)
         // Only the route may take a batch from a worker, because it has to record the results.
-        bench.pool.free(try #require(bench.pool.workers[10]), at: bench.time)
+        bench.pool.takeBatch(at: 0, from: try #require(bench.pool.workers[10]), at: bench.time)
         #expect(bench.dispatcher.checkInvariants() == ["Stage 0: The requests [1] are ready, but the pool holds []."])
     }
 
@@ -166,19 +175,19 @@ struct DispatcherTests {
         let stages = (0..<3).map { Graph.Stage(name: "s\($0)", inputs: [$0], options: StageOptions(workers: 1...1)) }
         let graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
         let route = Route(graph, loadMax: .init(bytes: 15 << 20, buffers: 0), Outbox(), at: 0)
-        let workers = (0..<3).map { Pool.Worker(Peer($0), nil, at: 0) }
+        let workers = (0..<3).map { ConnectedWorker(Peer($0), nil, at: 0) }
         for (pool, worker) in zip(route.pools, workers) {
             pool.add(worker)
-            pool.free(worker, at: 0)
+            pool.noteReady(worker)
         }
         func run(_ stage: Int, resultBytes: Int) {
             route.advance(to: 0)
-            guard workers[stage].batch != nil else { return }
+            guard let ticket = workers[stage].batches.first?.tickets.first else { return }
             let result = Value.bytes(Array(repeating: 0, count: resultBytes))
-            route.finish(workers[stage], of: stage, with: .success([result]), at: 0)
+            route.finish(ticket, on: workers[stage], of: stage, with: .success([result]), at: 0)
             #expect(route.checkInvariants() == [])
         }
-        for number: UInt64 in 1...50 { route.submit(number, [.bytes([])], from: 9, timeout: 1, at: 0) { _ in false } }
+        for number: UInt64 in 1...50 { route.submit(number, [.bytes([])], from: 9, anyVersion, timeout: 1, at: 0) }
         for _ in 1...50 { run(0, resultBytes: firstBytes) }
         for _ in 1...50 { run(1, resultBytes: 4 << 20) }
         #expect(route.pools[1].unfinished == 46)
@@ -204,9 +213,9 @@ struct DispatcherTests {
 
     @Test("A request that has ended while it waited for a slow link is not sent")
     func withdrawnRequests() {
-        var caller = CallerState(pipeline: "p", encoding: "")
+        var caller = CallerState(anyVersion)
         caller.receive(Packet(.welcome), at: 0)
-        for request: UInt64 in 1...3 { caller.submit(request, [], deadline: request == 2 ? 5 : 100) }
+        for request: UInt64 in 1...3 { caller.submit(request, [], timeout: request == 2 ? 5 : 100, at: 0) }
         caller.cancel(1)
         guard case .submit(3, 90)? = caller.takeDeferredPacket(at: 10)?.message else {
             Issue.record("The third request must come first, with the time that it has left.")
@@ -222,7 +231,7 @@ struct DispatcherTests {
         for worker: Peer in [19, 18, 17, 16] { bench.kill(worker) }
         for worker: Peer in [15, 14] {
             #expect(bench.answers.isEmpty && bench.batches == [worker: [1]])
-            bench.send(.started, from: worker)
+            bench.send(.started(0), from: worker)
             bench.kill(worker)
         }
         #expect(bench.answers == [1: .setAside])
@@ -233,7 +242,7 @@ struct DispatcherTests {
         let bench = try Bench(StageOptions(workers: 1...1), workers: [10, 11])
         for request: UInt8 in 1...20 {
             bench.submit(request...request)
-            bench.send(.failed(PipelineError(.stageFailed, "")), from: request <= 5 ? 11 : 10)
+            bench.fail(request <= 5 ? 11 : 10)
         }
         #expect(bench.answers.count == 20 && Array(bench.pool.workers.keys) == [10])
     }
@@ -243,7 +252,7 @@ struct DispatcherTests {
         let bench = try Bench(StageOptions(workers: 1...1), workers: [10])
         for request: UInt8 in 1...5 {
             bench.submit(request...request)
-            bench.send(.failed(PipelineError(.stageFailed, "")), from: 10)
+            bench.fail(10)
         }
         #expect(bench.pool.workers.isEmpty && bench.dispatcher.connected.contains(10))
         bench.pass(11_000)
@@ -280,20 +289,51 @@ struct DispatcherTests {
         #expect(bench.answers.count == 41 && !bench.answers.values.contains(.timedOut))
     }
 
-    @Test("Another version of the code is refused while the pipeline has workers, and never continues a request")
+    @Test("A new version gets the requests once it has a worker, and keeps them when the old version gains a process")
     func versions() throws {
         let bench = try Bench(StageOptions(), workers: [10])
-        let next = try Graph(name: "p", version: "2", encoding: "", argumentCount: 1, stages: bench.graph.stages)
+        var next = try Graph(name: "p", version: "2", encoding: "", argumentCount: 1, stages: bench.graph.stages)
+        next.releaseTime = 1
+        bench.send(.hello(.launcher(next, stages: [0], id: 8)), from: 2)
         bench.submit(1...2)
         bench.send(.hello(.worker(next, stage: 0, nil)), from: 11)
-        bench.send(.hello(.launcher(next, stages: [0], id: 8)), from: 12)
-        bench.kill(10)
-        bench.send(.hello(.worker(next, stage: 0, nil)), from: 13)
-        bench.send(.ready, from: 13)
-        #expect(bench.refusals == [11, 12])
-        #expect(bench.batches.isEmpty)
-        // The caller connects again, and sends its requests from their beginning.
-        #expect(Array(bench.dispatcher.connected) == [13])
+        bench.send(.ready, from: 11)
+        var restarted = bench.graph
+        restarted.releaseTime = 2
+        bench.send(.hello(.launcher(restarted, stages: [], id: 7)), from: 3)
+        bench.submit(3...3)
+        #expect(bench.batches == [10: [1], 11: [3]])
+        bench.send(.leave, from: 10)
+        bench.pass(100)
+        for worker: Peer in [10, 11] { bench.finish(worker) }
+        #expect(bench.batches == [11: [2]])
+    }
+
+    @Test("A worker gets further batches only when it asks, and up to the stage's concurrency")
+    func concurrency() throws {
+        var options = StageOptions(workers: 1...1)
+        options.concurrency = 2
+        let bench = try Bench(options, workers: [10])
+        bench.submit(1...3)
+        for expected: UInt8 in [1, 2, 2] {
+            #expect(bench.batches == [10: [expected]])
+            bench.send(.ready, from: 10)
+        }
+    }
+
+    @Test("A stream outlasts its timeout while pieces flow, and a slow caller does not get its worker killed")
+    func longStream() throws {
+        var options = StageOptions()
+        options.timeout = .milliseconds(200)
+        let bench = try Bench(options, workers: [10])
+        bench.submit(1...1, milliseconds: 500)
+        for _ in 0..<3 {
+            bench.send(.piece(0, isLast: false), [.bytes([])], from: 10)
+            bench.pass(400)
+        }
+        #expect(bench.answers.isEmpty)
+        bench.pass(110)
+        #expect(bench.answers == [1: .timedOut])
     }
 
     @Test("A report that has failed is sent again, although the figures have not changed")
@@ -314,10 +354,11 @@ struct DispatcherTests {
             name: "p", version: "1", encoding: "", argumentCount: 1,
             stages: [.init(name: "t", inputs: [0], options: .init())])
         bench.send(.hello(.worker(other, stage: 0, nil)), from: 11)
-        bench.send(.hello(.caller(pipeline: "p", encoding: "pickle")), from: 2)
+        bench.send(.hello(.caller(Demand(pipeline: "p", encoding: "pickle"))), from: 2)
         bench.kill(2)
         bench.kill(10)
         bench.send(.hello(.worker(other, stage: 0, nil)), from: 12)
-        #expect(bench.refusals == [11, 2] && bench.dispatcher.routes["p"]?.graph == other)
+        bench.pass(100)
+        #expect(bench.refusals == [11, 2] && Array(bench.dispatcher.routes).map(\.graph) == [other])
     }
 }

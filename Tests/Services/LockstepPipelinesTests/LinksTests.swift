@@ -24,8 +24,9 @@ struct LinksTests {
         let sent = (0..<UInt64(2000)).map { number in
             let values = (0..<number % 5).map { Value.bytes(Array(repeating: 7, count: Int($0 * number * 7))) }
             let messages: [Message] = [
-                .submit(number, -1), .cancel(number), .answers([number, .max]), .results, .started,
-                .batch(isSuspect: number % 2 == 0, mayKeep: number % 3 == 0), .submit(number, .max),
+                .submit(number, -1), .cancel(number), .answers([number, .max]), .results(number), .started(number),
+                .piece(number, isLast: false),
+                .batch(isSuspect: number % 2 == 0, mayKeep: number % 3 == 0, plain: [number]), .submit(number, .max),
             ]
             return Packet(messages[Int(number % 7)], values + (number % 11 == 0 ? [.lost] : []))
         }
@@ -44,7 +45,7 @@ struct LinksTests {
 
     @Test func `A process that has not proved the key cannot send a plain message`() throws {
         let socket = try LocalSocket.connect(to: "lockstep-channels/\(String(address.id, radix: 16))").get()
-        #expect(socket.send(try #require(Packet(.results).plain)) == 0)
+        #expect(socket.send(try #require(Packet(.results(0)).plain)) == 0)
         let events = (0..<3).flatMap { _ in listener.takeEvents(waitingUntil: 0) }
         #expect(events.map { "\($0.event)" } == ["closed(nil)"])
     }

@@ -4,12 +4,15 @@ import Testing
 
 @testable import LockstepPipelines
 
-/// Runs the real dispatcher, callers and workers over a network that delays and breaks, while workers and dispatchers die.
+/// Runs the real dispatcher, callers and workers over a network that delays and breaks, while workers and dispatchers die
+/// and new versions take over.
 private final class Simulation {
     /// A rule that a test takes out, to see that the checks notice.
-    enum InjectedBug: CaseIterable { case callerForgets, workerAnswersOldBatch, releasesAreLost }
+    enum InjectedBug: CaseIterable {
+        case callerForgets, workerAnswersOldBatch, releasesAreLost, versionsShareAName, withdrawalsAreLost
+    }
 
-    private enum Kind { case good, bad(stage: Int), deadly(stage: Int) }
+    private enum Kind { case good, stream, bad(stage: Int), deadly(stage: Int) }
 
     private struct Request {
         let kind: Kind
@@ -17,6 +20,14 @@ private final class Simulation {
         var isCancelled = false
         var answers = 0
         var deaths = 0
+        var pieces: [[UInt8]] = []
+    }
+
+    /// A stream at its worker, which waits for the consumption of each piece. Each run of a request gives other pieces.
+    private struct Stream {
+        let run: UInt8
+        var sent: UInt8 = 0
+        var consumed: UInt8 = 0
     }
 
     /// A connection. Each end learns of a break at a time of its own.
@@ -38,7 +49,10 @@ private final class Simulation {
         var wire: Wire?
         /// For a worker: its stage, the inputs that it runs, and the results that it keeps.
         var stage = 0
-        var running = [Value]?.none
+        var version: UInt8 = 1
+        var running: [[Item]] = []
+        var streams: [UInt64: Stream] = [:]
+        var withdrawn = Set<UInt64>()
         var keptResults = [UInt64: [UInt8]]()
         var resultServer: UInt64 = 0
 
@@ -53,6 +67,7 @@ private final class Simulation {
     private var callers: [Process<CallerState>] = []
     private var workers: [Process<WorkerState>] = []
     private var requests: [Request] = []
+    private var version: UInt8 = 1
     private var time: Int64 = 0
     private var lastID: UInt64 = 0
     private(set) var violations: [String] = []
@@ -66,13 +81,14 @@ private final class Simulation {
         let stages = inputs.enumerated().map { stage, inputs in
             var options = StageOptions(
                 batch: random.pick([1, 3, 16]), workers: random.pick(0...1)...random.pick(1...3))
+            options.concurrency = random.pick([1, 1, 4])
             options.shrinkAfter = .seconds(1)
             return Graph.Stage(name: "s\(stage)", inputs: inputs, options: options)
         }
         graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
         self.random = random
         self.injectedBug = injectedBug
-        callers = (0..<2).map { _ in Process(CallerState(pipeline: "p", encoding: "")) }
+        callers = (0..<2).map { _ in Process(CallerState(anyVersion)) }
         for stage in stages.indices { for _ in 0..<self.random.pick(1...3) { workers.append(makeWorker(stage)) } }
     }
 
@@ -86,15 +102,20 @@ private final class Simulation {
             case 15 where random.oneIn(3):
                 wires.forEach(cut)
                 dispatcher = Dispatcher(loadMax: .init(bytes: 200, buffers: 0))
+            case 16 where random.oneIn(4):
+                version += 1
+                workers += graph.stages.indices.map(makeWorker)
+            case 17: workers.first { $0.version < version }?.role.leave()
             default: step()
             }
         }
         for _ in 0..<20_000 where requests.contains(where: { $0.answers == 0 && !$0.isCancelled }) { step() }
         for _ in 0..<3000 { step(nanoseconds: 2_000_000) }
         check(requests.allSatisfy { $0.answers == 1 || $0.isCancelled }, "a request has no answer")
-        check(dispatcher.routes.values.allSatisfy(\.isEmpty), "the dispatcher has kept something")
+        check(dispatcher.routes.allSatisfy(\.isEmpty), "the dispatcher has kept something")
+        check(workers.allSatisfy(\.running.isEmpty), "a worker is not free")
         check(workers.allSatisfy(\.keptResults.isEmpty), "a worker has kept a value")
-        for pool in dispatcher.routes.values.flatMap(\.pools) {
+        for pool in dispatcher.routes.flatMap(\.pools) {
             check(pool.size == pool.options.workers.lowerBound, "an idle pool has not shrunk")
         }
     }
@@ -103,9 +124,9 @@ private final class Simulation {
 
     // MARK: - Requests
 
-    /// A value has the number of its request, and a hash of all that went into it.
-    private func compute(_ stage: Int, _ inputs: [[UInt8]]) -> [UInt8] {
-        inputs[0].prefix(2) + [inputs.joined().reduce(UInt8(stage)) { $0 &* 31 &+ $1 }]
+    /// A value has the number of its request, a hash of all that went into it, and the version of its stage.
+    private func compute(_ stage: Int, _ inputs: [[UInt8]], version: UInt8) -> [UInt8] {
+        inputs[0].prefix(2) + [inputs.joined().reduce(UInt8(stage)) { $0 &* 31 &+ $1 }, version]
     }
 
     private func argument(of request: Int) -> [UInt8] { [UInt8(request >> 8), UInt8(request & 255), 0] }
@@ -114,11 +135,14 @@ private final class Simulation {
 
     private func submit() {
         let stage = random.pick(0...graph.stages.count - 1)
-        let kind = random.oneIn(15) ? Kind.bad(stage: stage) : random.oneIn(30) ? .deadly(stage: stage) : .good
+        let kind =
+            random.oneIn(15)
+            ? Kind.bad(stage: stage) : random.oneIn(30) ? .deadly(stage: stage) : random.oneIn(4) ? .stream : .good
         let number = requests.count
         let deadline = random.oneIn(10) ? time + 5_000_000 : 1 << 50
         requests.append(Request(kind: kind, deadline: deadline))
-        callers[number % 2].role.submit(UInt64(number), [.bytes(argument(of: number))], deadline: deadline)
+        callers[number % 2].role.submit(
+            UInt64(number), [.bytes(argument(of: number))], timeout: deadline - time, at: time)
     }
 
     private func cancel() {
@@ -134,16 +158,21 @@ private final class Simulation {
         let request = requests[number]
         check(request.answers == 1 && !request.isCancelled, "a request has a superfluous answer")
         switch (answer, request.kind) {
+        case (.bytes(let bytes), .stream):
+            check(
+                request.pieces == (0..<3).map { [bytes[0], $0] }, "a stream has the pieces of two runs, or lacks some")
+            outcomes.insert("stream")
         case (.bytes(let bytes), .good):
             let values = graph.stages.indices.reduce(into: [argument(of: number)]) { values, stage in
-                values.append(compute(stage, graph.stages[stage].inputs.map { values[$0] }))
+                values.append(
+                    compute(stage, graph.stages[stage].inputs.map { values[$0] }, version: bytes[bytes.count - 1]))
             }
             check(bytes == values.last, "a result is wrong")
             outcomes.insert("result")
         case (.failure(let error), let kind):
             outcomes.insert(error.code.rawValue)
             switch (error.code, kind) {
-            case (.stageFailed, .bad): break
+            case (.stageFailed, .bad), (.interrupted, .stream): break
             case (.timedOut, _): check(request.deadline <= time, "a request has timed out early")
             case (.overloaded, _): break
             // The dispatcher cannot tell whether the batch has reached the first worker that dies.
@@ -157,7 +186,11 @@ private final class Simulation {
     // MARK: - Workers
 
     private func makeWorker(_ stage: Int) -> Process<WorkerState> {
-        let worker = Process(WorkerState(graph, stage: stage, nil))
+        let name = injectedBug == .versionsShareAName ? "1" : "\(version)"
+        var released = try! Graph(name: "p", version: name, encoding: "", argumentCount: 1, stages: graph.stages)
+        released.releaseTime = Int64(version)
+        let worker = Process(WorkerState(released, stage: stage, nil))
+        worker.version = version
         lastID += 1
         worker.stage = stage
         worker.resultServer = random.oneIn(2) ? lastID : 0
@@ -178,39 +211,74 @@ private final class Simulation {
         }
     }
 
+    private func takeItems(_ worker: Process<WorkerState>) {
+        let stage = graph.stages[worker.stage]
+        guard let items = worker.role.take() else { return }
+        for item in items where item.kind == .consumed { worker.streams[item.request]?.consumed += 1 }
+        for item in items where item.kind == .withdrawn && injectedBug != .withdrawalsAreLost {
+            worker.withdrawn.insert(item.request)
+        }
+        guard items[0].kind == .value else { return }
+        var complete: [Item] = []
+        for (ticket, inputs) in Dictionary(grouping: items, by: \.request).sorted(by: { $0.key < $1.key }) {
+            let fetched = inputs.compactMap { fetch($0.value) }
+            if fetched.count == inputs.count {
+                complete += fetched.map { Item(ticket, .bytes($0)) }
+            } else {
+                worker.role.noteIncomplete(ticket)
+                outcomes.insert("lost")
+            }
+        }
+        guard !complete.isEmpty else { return worker.role.finish(items[0].request, with: []) { $0 } }
+        worker.running.append(complete)
+        worker.role.ask()
+        check(items.count <= stage.options.batch * stage.inputs.count, "a batch is too large")
+        check(worker.running.count <= stage.options.concurrency, "a worker has too many batches")
+    }
+
+    /// Returns true if the stream has ended.
+    private func advanceStream(_ ticket: UInt64, on worker: Process<WorkerState>) -> Bool {
+        var stream = worker.streams[ticket] ?? Stream(run: UInt8(random.pick(0...255)))
+        if stream.consumed == stream.sent {
+            worker.role.yield(.bytes([stream.run, stream.sent]), for: ticket, isLast: stream.sent == 3)
+            stream.sent += 1
+        }
+        worker.streams[ticket] = stream
+        return stream.sent > 3 || worker.withdrawn.contains(ticket)
+    }
+
     private func work(_ index: Int) {
         let worker = workers[index]
-        let stage = graph.stages[workers[index].stage]
-        guard let values = worker.running.take() else {
-            worker.running = worker.role.start()
-            let valueCount = worker.running?.count ?? 0
-            return check(valueCount <= stage.options.batch * stage.inputs.count, "a batch is too large")
-        }
+        guard !worker.running.isEmpty, random.oneIn(2) else { return takeItems(worker) }
+        let items = worker.running.remove(at: random.pick(0...worker.running.count - 1))
+        let ticket = items[0].request
+        let inputCount = graph.stages[worker.stage].inputs.count
         var results: [Value] = []
-        for first in stride(from: 0, to: values.count, by: stage.inputs.count) {
-            let inputs = values[first...].prefix(stage.inputs.count).compactMap(fetch)
-            guard inputs.count == stage.inputs.count else {
-                results.append(.lost)
-                outcomes.insert("lost")
-                continue
-            }
+        var streams: [UInt64] = []
+        for first in stride(from: 0, to: items.count, by: inputCount) {
+            let inputs = items[first...].prefix(inputCount).compactMap { fetch($0.value) }
+            results.append(.bytes(compute(worker.stage, inputs, version: worker.version)))
             switch requests[request(of: inputs[0])].kind {
-            case .bad(worker.stage): return worker.role.finish(with: Packet(.failed(PipelineError(.stageFailed, ""))))
+            case .bad(worker.stage): return worker.role.fail(ticket, "")
             case .deadly(worker.stage): return kill(index)
-            default: results.append(.bytes(compute(worker.stage, inputs)))
+            case .stream where worker.stage == graph.stages.count - 1: streams.append(items[first].request)
+            default: break
             }
         }
-        for case (let place, .bytes(let bytes)) in results.enumerated()
-        where worker.resultServer != 0 && worker.role.batch?.mayKeep == true {
+        guard !streams.map({ advanceStream($0, on: worker) }).contains(false) else {
+            return worker.running.append(items)
+        }
+        if injectedBug == .workerAnswersOldBatch, ticket < worker.role.firstTicket {
+            worker.role.outbox.append(Packet(.results(ticket), results))
+        }
+        worker.role.finish(ticket, with: results) { [self] value in
+            guard worker.resultServer != 0, case .bytes(let bytes) = value else { return value }
             lastID += 1
             worker.keptResults[lastID] = bytes
-            results[place] = .kept(
-                KeptValue(server: ChannelAddress(id: worker.resultServer, port: nil), number: lastID, count: 3))
+            return .kept(
+                KeptValue(
+                    server: ChannelAddress(id: worker.resultServer, port: nil), number: lastID, count: bytes.count))
         }
-        if injectedBug == .workerAnswersOldBatch, worker.role.batch == nil {
-            worker.role.outbox.append(Packet(.results, results))
-        }
-        worker.role.finish(with: Packet(.results, results))
     }
 
     // MARK: - The network
@@ -254,10 +322,17 @@ private final class Simulation {
         for caller in callers {
             if random.oneIn(2) { serve(caller) }
             if isTick { caller.role.tick(at: time, problem: nil) }
-            for (number, value) in caller.role.takeAnswers() ?? [] { judge(Int(number), value) }
+            for item in caller.role.takeAnswers() ?? [] {
+                if item.kind == .piece, case .bytes(let bytes) = item.value {
+                    requests[Int(item.request)].pieces.append(bytes)
+                    caller.role.consume(item.request, at: time)
+                } else {
+                    judge(Int(item.request), item.value)
+                }
+            }
         }
         for index in workers.indices {
-            if random.oneIn(4) { work(index) }
+            if random.oneIn(2) { work(index) }
             if random.oneIn(2) { serve(workers[index]) }
         }
         for wire in wires where random.oneIn(2) {
@@ -274,15 +349,15 @@ private final class Simulation {
         }
         check(exchange(&dispatcher.outbox.closings, with: []).isEmpty, "the dispatcher has refused a message")
         violations += dispatcher.checkInvariants()
-        for pool in dispatcher.routes.values.flatMap(\.pools) {
+        for pool in dispatcher.routes.flatMap(\.pools) {
             check(pool.running <= pool.options.workers.upperBound, "a pool is above its bound")
         }
     }
 
     private func noteEnd(of wire: Wire) {
-        for pool in wire.dispatcher.routes.values.flatMap(\.pools) {
-            guard let batch = pool.workers[wire.peer]?.batch, !batch.isSuspect else { continue }
-            for request in batch.requests { requests[Int(request.number)].deaths += 1 }
+        for pool in wire.dispatcher.routes.flatMap(\.pools) {
+            let begun = pool.workers[wire.peer]?.batches.filter { !$0.isSuspect } ?? []
+            for request in begun.flatMap(\.requests) { requests[Int(request.number)].deaths += 1 }
         }
         wire.dispatcher.remove(wire.peer, at: time)
         wires.removeAll { $0 === wire }
@@ -302,7 +377,10 @@ struct PipelineSimulationTests {
             #expect(Set(simulation.violations) == [], "seed \(seed)")
             outcomes.formUnion(simulation.outcomes)
         }
-        #expect(outcomes.isSuperset(of: ["result", "lost", "stageFailed", "setAside", "timedOut", "overloaded"]))
+        #expect(
+            outcomes.isSuperset(of: [
+                "result", "stream", "interrupted", "lost", "stageFailed", "setAside", "timedOut", "overloaded",
+            ]))
     }
 
     @Test("The simulation notices a rule that is taken out", arguments: Simulation.InjectedBug.allCases)

@@ -90,18 +90,22 @@ struct PipelineTests {
         #expect(error?.message.contains("the stage \"words\"") == true)
     }
 
-    @Test("A worker with another version is refused, and the running version goes on")
+    @Test("A new version takes over from a running version, which takes the requests back when the new version ends")
     func otherVersion() async throws {
         try await withCluster(of: 1) { nodes in
             try await host(on: nodes)
             let client = try await connect(to: nodes[0])
             let running = try Pipeline<String, String>("loud") { shout($0) }
-            let next = try Pipeline<String, String>("loud", version: "2") { shout($0) }
+            let exclaim = Stage("exclaim") { (texts: [String]) in texts.map { $0 + "!" } }
+            let next = try Pipeline<String, String>("loud", version: "2") { exclaim($0) }
             let serving = Task { try await client.serve(running) }
             defer { serving.cancel() }
             let remote = try client.pipeline(running)
             #expect(try await remote("a") == "A")
-            #expect(await code { try await client.serve(next) } == .mismatch)
+            let update = Task { try await client.serve(next) }
+            while case let answer = try await remote("a"), answer != "a!" { try #require(answer == "A") }
+            update.cancel()
+            _ = await update.result
             #expect(try await remote("b") == "B")
         }
     }

@@ -11,6 +11,7 @@ import collections
 import functools
 import inspect
 import json
+import math
 import operator
 import types
 import typing
@@ -31,7 +32,11 @@ _ALTERNATIVE = Tag("an alternative")
 _FAIL_FAST = Field(fail_fast=True)
 _JSON_SCALARS: dict[Any, Any] = {
     str: pydantic.StrictStr,
-    bytes: Annotated[pydantic.StrictStr, AfterValidator(lambda text: base64.b64decode(text, validate=True))],
+    bytes: Annotated[
+        pydantic.StrictStr,
+        AfterValidator(lambda text: base64.b64decode(text, validate=True)),
+        Field(json_schema_extra={"contentEncoding": "base64"}),
+    ],
     int: pydantic.StrictInt,
     # A whole number stays an `int`, as it would in a call from Python.
     float: Annotated[pydantic.StrictFloat, _ALTERNATIVE] | Annotated[pydantic.StrictInt, _ALTERNATIVE],
@@ -46,10 +51,21 @@ class Parameters:
     """The parameters of a pipeline. The methods raise `TypeError` or `ValueError` for a request that does not fit."""
 
     def __init__(self, pipeline: Pipeline[...]) -> None:
+        self._signature = pipeline.signature
         scope = getattr(inspect.unwrap(pipeline.function), "__globals__", {})
         self.annotations = {name: _annotation(parameter, scope) for name, parameter in pipeline.signature.parameters.items()}
         self._json = {name: pydantic.TypeAdapter(_json_type(annotation)) for name, annotation in self.annotations.items()}
         self._form = {name: pydantic.TypeAdapter(_form_type(annotation)) for name, annotation in self.annotations.items()}
+
+    def schema(self) -> dict[str, Any]:
+        """Returns the JSON Schema of a request."""
+        fields = {name: adapter.json_schema() for name, adapter in self._json.items()}
+        defaults = {name: each.default for name, each in self._signature.parameters.items() if each.default is not each.empty}
+        for name, default in defaults.items():
+            if isinstance(default, str | int) or (isinstance(default, float) and math.isfinite(default)):
+                fields[name]["default"] = default
+        required = [name for name in fields if name not in defaults]
+        return {"type": "object", "properties": fields, "required": required, "additionalProperties": False}
 
     def from_json(self, body: bytes) -> dict[str, Any]:
         fields = _parse(body)

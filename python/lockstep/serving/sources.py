@@ -1,4 +1,4 @@
-"""The source files of a pipeline, whose hash is its version."""
+"""The source files and the model files of a pipeline, whose hash is its version."""
 
 from __future__ import annotations
 
@@ -8,17 +8,21 @@ import hashlib
 import importlib.util
 import inspect
 import sys
-from collections.abc import Iterator
-from importlib.machinery import ModuleSpec
+from collections.abc import Iterable, Iterator, Sequence
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
+from types import CodeType
 
 from ..pipelines import Pipeline, Stage
+from .plan import Failure
 
-# The path and the hash of each module, by its name.
-Sources = dict[str, tuple[str, str]]
+# The path and the text of each module, by its name.
+Sources = dict[str, tuple[str, bytes]]
+# The size and the time of the last change of each model file, by its path.
+Files = dict[Path, tuple[int, int]]
 
 
-def find(pipeline: Pipeline[...], file: Path) -> Sources:
+def _find(pipeline: Pipeline[...], file: Path) -> Sources:
     """Returns the modules that define a pipeline and its stages, and those that they import, except installed libraries."""
     roots = {file.stem, *_defining_modules(pipeline)}
     own_packages = {name.partition(".")[0] for name in roots}
@@ -35,33 +39,68 @@ def find(pipeline: Pipeline[...], file: Path) -> Sources:
         seen.add(name)
         pending.append(name.rpartition(".")[0])
         if path := _path(name):
-            sources[name] = (str(path), _hash(path))
+            sources[name] = (str(path), path.read_bytes())
             pending += _imports(name, path)
     return sources
 
 
-def version(sources: Sources) -> str:
+def version(sources: Sources, files: Files) -> str:
     """Returns a hash that does not depend on the folders of the files."""
-    lines = sorted(f"{name} {digest}" for name, (_, digest) in sources.items())
+    lines = sorted(f"{name} {hashlib.sha256(text).hexdigest()}" for name, (_, text) in sources.items())
+    for path in files:
+        with path.open("rb") as file:
+            lines.append(hashlib.file_digest(file, "sha256").hexdigest())
     return hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
 
 
-class Guard:
-    """An entry of `sys.meta_path` that refuses a changed source. A new worker would otherwise run new code under the old version."""
-
-    def __init__(self, sources: Sources) -> None:
-        self._sources = sources
-
-    def find_spec(self, name: str, path: object = None, target: object = None) -> None:
-        if name in self._sources:
-            file, digest = self._sources[name]
-            if _hash(Path(file)) != digest:
-                # Programs catch an `ImportError`, and go on without the module.
-                raise RuntimeError(f'"{file}" has changed since `lockstep serve` has started. Restore the file, or restart the command.')
+def survey_files(paths: Iterable[Path]) -> Files:
+    found = [file for path in paths for file in (sorted(filter(Path.is_file, path.rglob("*"))) if path.is_dir() else [path])]
+    try:
+        return {file.absolute(): (file.stat().st_size, file.stat().st_mtime_ns) for file in found}
+    except OSError as error:
+        raise Failure(f"One of the pipeline's `files` cannot be read: {error}.") from None
 
 
-def _hash(path: Path) -> str:
-    return hashlib.sha256(path.read_bytes()).hexdigest()
+def check_files(files: Files) -> None:
+    for path, facts in survey_files(files).items():
+        if facts != files.get(path):
+            raise Failure(f'"{path}" has changed since this version has started. Send SIGHUP to `lockstep serve` to load it.')
+
+
+class Snapshot:
+    """An entry of `sys.meta_path` that reads each of the user's modules once. So a release keeps its code when the files change."""
+
+    def __init__(self, folder: Path, code: Sources) -> None:
+        self.code = code
+        self._folder = folder
+        self._is_complete = bool(code)
+        sys.meta_path.insert(sys.meta_path.index(PathFinder), self)
+
+    def complete(self, pipeline: Pipeline[...], file: Path) -> None:
+        """Adds the modules that the first import has not needed, or has found in other folders."""
+        self.code = _find(pipeline, file) | self.code
+        self._is_complete = True
+
+    def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
+        top = self._folder / name.partition(".")[0]
+        if name not in self.code and not self._is_complete and (top.is_dir() or top.with_suffix(".py").exists()):
+            found = PathFinder.find_spec(name, path)
+            if found and isinstance(found.loader, SourceFileLoader) and found.loader.path.startswith(str(top)):
+                self.code[name] = (found.loader.path, Path(found.loader.path).read_bytes())
+        if name not in self.code:
+            return None
+        return importlib.util.spec_from_file_location(name, self.code[name][0], loader=_Loader(name, *self.code[name]))
+
+
+class _Loader(SourceFileLoader):
+    """Compiles a kept text. Python's cache of bytecode misses a change that keeps the size and the second of a file."""
+
+    def __init__(self, name: str, path: str, text: bytes) -> None:
+        super().__init__(name, path)
+        self._text = text
+
+    def get_code(self, fullname: str) -> CodeType:
+        return compile(self._text, self.path, "exec", dont_inherit=True)
 
 
 def _defining_modules(pipeline: Pipeline[...]) -> Iterator[str]:

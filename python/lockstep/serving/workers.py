@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import gc
 import itertools
@@ -10,16 +9,13 @@ import os
 import select
 import signal
 import time
-import traceback
 from array import array
-from typing import Any
 
+from .. import _forking as forking
 from .._library import library, text
-from .._operations import SLICE_SECONDS, finish, run
-from .._values import Endpoint, Pieces, decode
-from ..pipelines import Stage
+from .._operations import finish, run
 from ..processes import connect
-from . import forking
+from .batches import Worker
 from .plan import Plan
 
 # The exit code of a fork server whose model cannot be shared.
@@ -33,11 +29,11 @@ _ABSENT_LOOKS_MAX = 200
 def serve_forks(plan: Plan, number: int) -> int:
     """Keeps as many workers as the dispatcher wants, until SIGUSR1."""
     outline, (dismissals, _) = plan.stages[number], plan.dismissals[number]
-    if plan.listener:
-        plan.listener.close()
+    if plan.host.listener:
+        plan.host.listener.close()
     if outline.shares_memory is not False:
         known = forking.descriptors()
-        _ = plan.pipeline().stages[number].loaded
+        _load(plan, number)
         if outline.shares_memory is None and (obstacle := forking.obstacle(known)):
             forking.say(f'Loading the stage "{outline.name}" {obstacle}, so each worker loads its own copy.')
             return CANNOT_SHARE
@@ -52,7 +48,7 @@ def serve_forks(plan: Plan, number: int) -> int:
         for process, code in list(forking.ended(workers)):
             workers.remove(process)
             forking.say(f'A worker of the stage "{outline.name}" (process {process}) {forking.describe(code)}.')
-            if code == _CANNOT_LOAD and not plan.is_loaded[number]:
+            if not plan.is_loaded[number] and (code == _CANNOT_LOAD or not plan.is_serving[0]):
                 return 1
             # A worker that cannot start must not be started in a tight loop.
             pause_end = time.monotonic() + (code == _CANNOT_LOAD)
@@ -68,9 +64,19 @@ def serve_forks(plan: Plan, number: int) -> int:
             if is_silent or process in unwanted:
                 forking.end(process)
                 workers.remove(process)
+    # A connected worker ends by itself when it has finished its batches.
+    while plan.is_draining[0] and absences.keys() & workers:
+        time.sleep(0.02)
+        workers = [process for process in workers if not list(forking.ended([process]))]
     for process in workers:
         forking.end(process)
     return 0
+
+
+def _load(plan: Plan, number: int) -> None:
+    plan.check_files()
+    _ = plan.pipeline().stages[number]._instance
+    plan.check_files()
 
 
 def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
@@ -79,57 +85,22 @@ def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
     signal.signal(signal.SIGTERM, lambda *_: stops.append(time.monotonic() + 0.2))
     forking.separate_from_parent()
     try:
-        pipeline = plan.pipeline()
-        stage = pipeline.stages[number]
-        _ = stage.loaded
-        client = connect(plan.cluster)
-        host = plan.announced_host and text(plan.announced_host, "--announce")
-        worker = library().lockstep_worker(client._handle, pipeline._graph(plan.version), number, plan.launcher, host)
-        run(finish(worker))
+        if plan.stages[number].shares_memory is False:
+            _load(plan, number)
+        client = connect(plan.host.cluster)
+        host = plan.host.announced_host and text(plan.host.announced_host, "--announce")
+        worker = library().lockstep_worker(client._handle, plan.graph(), number, plan.launcher, host)
+        descriptor = run(finish(worker)).number
     except Exception as error:
         forking.report(error)
         plan.is_loaded[number] &= not is_alone
         return _CANNOT_LOAD
     plan.is_loaded[number] = 1
-    endpoint, input_count = Endpoint(worker, 20 * SLICE_SECONDS), len(pipeline._inputs[number])
-    while not stops or plan.is_ending[0] or time.monotonic() < stops[0]:
-        _run_batch(stage, input_count, endpoint)
+    pipeline = plan.pipeline()
+
+    def is_leaving() -> bool:
+        return bool(plan.is_draining[0] or (stops and not plan.host.is_ending[0] and time.monotonic() > stops[0]))
+
+    is_last = number == len(pipeline.stages) - 1
+    Worker(pipeline.stages[number], len(pipeline._inputs[number]), worker, descriptor, plan.version, is_last=is_last).run(is_leaving)
     return 0
-
-
-def _run_batch(stage: Stage, input_count: int, worker: Endpoint) -> None:
-    if not (items := worker.collect()):
-        return
-    try:
-        values: list[Any] = [decode(content) for _, content in items]  # type: ignore[arg-type]
-        inputs = [values] if input_count == 1 else [values[first::input_count] for first in range(input_count)]
-        results = stage._results(*inputs)
-        pieces = Pieces()
-        for result in results:
-            if isinstance(result, Exception):
-                pieces.add_failure(_describe(result))
-                continue
-            try:
-                pieces.add(result)
-            except Exception as error:
-                pieces.add_failure(_describe(error))
-    except Exception as error:
-        if len(items) == input_count and isinstance(error, TypeError | ValueError | LookupError | AttributeError):
-            # Such an error comes from the request, so it must not get the worker replaced.
-            pieces = Pieces()
-            pieces.add_failure(_describe(error))
-            worker.reply(pieces)
-        else:
-            library().lockstep_fail(worker.handle, _describe(error))
-    else:
-        worker.reply(pieces)
-
-
-def _describe(error: Exception) -> bytes:
-    """Returns one paragraph for the error, and the traceback as a second."""
-    sentence = type(error).__name__
-    # If the `__str__` of the exception raises, its type and its traceback must do.
-    with contextlib.suppress(Exception):
-        sentence = " ".join(f"{sentence}: {error}"[:2000].split())
-    trace = "".join(traceback.format_exception(error))[-5000:].rstrip()
-    return f"{sentence}\n\nIn process {os.getpid()}:\n{trace}".replace("\0", " ").encode(errors="replace")

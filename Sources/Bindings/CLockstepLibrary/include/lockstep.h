@@ -307,21 +307,35 @@ typedef struct {
     /// The numbers of the values that the stage takes. The arguments of a request come first, and then the result of each stage.
     const size_t *inputs;
     size_t input_count;
-    size_t batch, workers_min, workers_max, standby, attempts;
+    size_t batch, workers_min, workers_max, standby, attempts, concurrency;
     double target_wait, shrink_after, timeout;
 } lockstep_stage;
 
 /// A pipeline. Each stage comes after those whose results it takes, and the result of the last stage is the answer.
 typedef struct {
     const char *name;
-    /// The identity of the stages' code, in 1 to 64 bytes. A worker or a launcher is refused while another version runs.
+    /// The identity of the stages' code, in 1 to 64 bytes. A request runs only on the workers of one version.
     const char *version;
     /// Any name for the format of the values. All workers and callers of a pipeline must have the same.
     const char *encoding;
     size_t argument_count;
     const lockstep_stage *stages;
     size_t stage_count;
+    /// Any description of the parameters, which may be empty.
+    const char *signature;
+    /// The nanoseconds since 1970 at which the version was started. The latest version that is ready gets the requests.
+    int64_t release_time;
 } lockstep_graph;
+
+/// The pipeline that a caller wants.
+typedef struct {
+    const char *pipeline;
+    const char *encoding;
+    /// The requests go only to versions whose `signature` begins with this text.
+    const char *signature;
+    /// Not 0 if the last stage is to give its results a form that needs none of its own code.
+    int wants_plain_results;
+} lockstep_demand;
 
 /// The meanings of a `lockstep_piece`.
 typedef enum {
@@ -331,6 +345,8 @@ typedef enum {
     LOCKSTEP_MORE,
     /// In place of a result, the UTF-8 text of an error. Only that request fails.
     LOCKSTEP_FAILURE,
+    /// The same for an error of the input, which has the code "badInput".
+    LOCKSTEP_BAD_INPUT,
 } lockstep_piece_kind;
 
 /// A piece of a value that is sent. A value has at most 1 GiB.
@@ -341,9 +357,23 @@ typedef struct {
     int kind;
 } lockstep_piece;
 
-/// An answer for a caller, or an input for a worker.
+/// The meanings of a `lockstep_item`.
+typedef enum {
+    /// An answer for a caller, or an input for a worker.
+    LOCKSTEP_WHOLE,
+    /// For a caller, a value of a stream. The answer is still to come.
+    LOCKSTEP_YIELDED,
+    /// For the last stage, an input whose caller has set `wants_plain_results`.
+    LOCKSTEP_FOR_PLAIN_RESULT,
+    /// For a worker, the notice that a caller has consumed a further value of its stream.
+    LOCKSTEP_CONSUMED,
+    /// For a worker, the notice that no caller waits for a request. Its batch must still be finished.
+    LOCKSTEP_WITHDRAWN,
+} lockstep_item_kind;
+
+/// A value or a notice for a caller or a worker.
 typedef struct {
-    /// For an answer, the number of its request.
+    /// The caller's number for the request, or the worker's ticket for it.
     uint64_t request;
     /// NULL for a value. Otherwise a code of `PipelineError`, and `data` has the message.
     const char *error_code;
@@ -352,6 +382,8 @@ typedef struct {
     /// 0 if `data` is valid until the next `lockstep_collect`. Otherwise `data` is shared memory that begins at a page, and is valid
     /// until this handle is freed. A change of that memory stays in this process.
     lockstep_handle memory;
+    /// A `lockstep_item_kind`.
+    int kind;
 } lockstep_item;
 
 /// The outcome of `lockstep_collect`. Its pointers are valid until the next such call for the same caller or worker.
@@ -365,7 +397,7 @@ typedef struct {
 
 /// Opens a caller of a pipeline. The operation has ended when the function returns. Its `number` is a file descriptor that is readable
 /// when `lockstep_collect` has work. Do not read or close that descriptor.
-lockstep_handle lockstep_caller(lockstep_handle client, const char *pipeline, const char *encoding);
+lockstep_handle lockstep_caller(lockstep_handle client, const lockstep_demand *demand);
 
 /// Sends a request with one value for each argument. `request` is any number that the caller has not used. The request gets exactly
 /// one answer, at the latest shortly after `timeout`, which may be LOCKSTEP_USUAL.
@@ -374,24 +406,38 @@ void lockstep_submit(lockstep_handle caller, uint64_t request, const lockstep_pi
 /// Withdraws a request. No further stage begins for it, and it gets no answer unless that has already arrived.
 void lockstep_withdraw(lockstep_handle caller, uint64_t request);
 
+/// Confirms one value of a stream, so that its worker goes on. Each value and each confirmation renews the timeout of the request.
+void lockstep_consume(lockstep_handle caller, uint64_t request);
+
 /// Opens a worker for one stage. `launcher` is 0, or the `id` of the launcher that has started this process. `host` is NULL, or a name
-/// at which workers of other hosts reach this process, to fetch its large results.
+/// at which workers of other hosts reach this process, to fetch its large results. Its `number` is a descriptor, as for a caller.
 lockstep_handle lockstep_worker(lockstep_handle client, const lockstep_graph *graph, size_t stage, uint64_t launcher, const char *host);
 
-/// Waits for the next answers of a caller, or for the next batch of a worker, and sets `items`. Their count is 0 if the timeout has
+/// Waits for the next answers of a caller, or for one batch or some notices of a worker, and sets `items`. Their count is 0 if the timeout has
 /// passed first. A batch has the inputs of each request in turn, and must get `lockstep_reply` or `lockstep_fail`.
 void lockstep_collect(lockstep_handle caller_or_worker, double timeout, lockstep_items *items);
 
-/// Finishes a batch with one value or failure for each request.
-void lockstep_reply(lockstep_handle worker, const lockstep_piece *pieces, size_t count);
+/// Finishes the batch that has a ticket, with one value or failure for each request.
+void lockstep_reply(lockstep_handle worker, uint64_t ticket, const lockstep_piece *pieces, size_t count);
 
 /// Finishes a batch with an error. The halves of the batch run again, until the request that has caused the error is alone.
-void lockstep_fail(lockstep_handle worker, const char *reason);
+void lockstep_fail(lockstep_handle worker, uint64_t ticket, const char *reason);
+
+/// Sends values of a request's stream from the last stage. The stream fails if 1024 values wait for LOCKSTEP_CONSUMED. With `is_last`,
+/// the last value is the answer, and the request's value in `lockstep_reply` is ignored.
+void lockstep_yield(lockstep_handle worker, uint64_t ticket, const lockstep_piece *pieces, size_t count, int is_last);
+
+/// Asks for a further batch while others run, up to the stage's `concurrency`.
+void lockstep_ask(lockstep_handle worker);
+
+/// Tells the dispatcher to send no further batch.
+void lockstep_drain(lockstep_handle worker);
 
 /// Opens a launcher, which is a process that starts and kills the workers of some stages. `id` is a random number other than 0.
 lockstep_handle lockstep_launcher(lockstep_handle client, const lockstep_graph *graph, const size_t *stages, size_t count, uint64_t id);
 
-/// Waits for the next orders for a launcher. `value` is an encoded array of maps, with the keys "stage", "count" for the least number
+/// Waits for the next orders for a launcher. `value` is an encoded map, whose "isReady" is true if this version can take requests.
+/// Its "stages" are an array of maps, with the keys "stage", "count" for the least number
 /// of that stage's workers, "connected" for the process IDs of the workers that the dispatcher hears from, and "dismissed" for the IDs
 /// of the processes to kill. Also kill a worker that was connected, and then stays away. Cancelling the operation closes the launcher.
 lockstep_handle lockstep_orders(lockstep_handle launcher);

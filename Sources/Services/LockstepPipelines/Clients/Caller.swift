@@ -2,15 +2,12 @@ import Lockstep
 
 /// A connection for the requests to one pipeline, whose values are bytes.
 package final class Caller: Sendable {
-    /// The answer to a request: bytes, a buffer or a failure.
-    package typealias Answer = (request: UInt64, value: Value)
-
     private let connection: DispatcherConnection<CallerState>
     private let defaultTimeout: Duration
 
-    package init(of pipeline: String, encoding: String, _ client: Client) throws {
-        try Graph.check(name: pipeline)
-        connection = try DispatcherConnection(CallerState(pipeline: pipeline, encoding: encoding), of: client)
+    package init(_ demand: Demand, _ client: Client) throws {
+        try Graph.check(name: demand.pipeline)
+        connection = try DispatcherConnection(CallerState(demand), of: client)
         defaultTimeout = client.configuration.callTimeout
     }
 
@@ -19,14 +16,19 @@ package final class Caller: Sendable {
 
     /// Sends a request, whose number must be new. It gets exactly one answer, unless it is cancelled or the caller ends.
     package func submit(_ request: UInt64, _ arguments: [Value], timeout: Duration?) {
-        let deadline = (timeout ?? defaultTimeout).deadline
-        connection.update { state, _ in state.submit(request, arguments, deadline: deadline) }
+        let nanoseconds = (timeout ?? defaultTimeout).nanoseconds
+        connection.update { state, _ in state.submit(request, arguments, timeout: nanoseconds, at: LocalClock.now) }
     }
 
     package func cancel(_ request: UInt64) { connection.update { state, _ in state.cancel(request) } }
 
-    /// Returns the next answers; nil at the deadline. After an error no request gets an answer.
-    package func answers(until deadline: Int64) throws -> [Answer]? {
+    /// Lets the worker of a stream make a further piece.
+    package func consume(_ request: UInt64) {
+        connection.update { state, _ in state.consume(request, at: LocalClock.now) }
+    }
+
+    /// Returns the next answers and pieces; nil at the deadline. After an error no request gets an answer.
+    package func answers(until deadline: Int64) throws -> [Item]? {
         try connection.wait(until: deadline) { $0.takeAnswers() }
     }
 

@@ -7,7 +7,15 @@ import Lockstep
 struct CallerState: ClientRole {
     struct PendingRequest {
         let arguments: [Value]
-        let deadline: Int64
+        let timeout: Int64
+        var deadline: Int64
+        /// True after the first piece. The request must then not run again, because it could give other pieces.
+        var isStreaming = false
+
+        mutating func noteProgress(at time: Int64) {
+            isStreaming = true
+            deadline = time.deadline(after: timeout)
+        }
     }
 
     let hello: Hello
@@ -16,32 +24,33 @@ struct CallerState: ClientRole {
     private(set) var unanswered: [UInt64: PendingRequest] = [:]
     /// The requests that the present dispatcher has not been sent yet. They wait here, where they can still be withdrawn.
     private var unsent: Deque<UInt64> = []
-    private var answers: [Caller.Answer] = []
+    private var answers: [Item] = []
     /// True if a dispatcher has welcomed the caller on the present connection.
     private var isWelcome = false
     private let pipeline: String
 
-    init(pipeline: String, encoding: String) {
-        hello = .caller(pipeline: pipeline, encoding: encoding)
-        self.pipeline = pipeline
+    init(_ demand: Demand) {
+        hello = .caller(demand)
+        pipeline = demand.pipeline
     }
 
     var hasNews: Bool { !answers.isEmpty }
 
-    mutating func takeAnswers() -> [Caller.Answer]? { answers.isEmpty ? nil : exchange(&answers, with: []) }
+    mutating func takeAnswers() -> [Item]? { answers.isEmpty ? nil : exchange(&answers, with: []) }
 
-    mutating func submit(_ request: UInt64, _ arguments: [Value], deadline: Int64) {
+    mutating func submit(_ request: UInt64, _ arguments: [Value], timeout: Int64, at time: Int64) {
         // An argument is a failure if this process had no room for its bytes.
         for case .failure(let error) in arguments {
-            answers.append((request, .failure(error)))
+            answers.append(Item(request, .failure(error)))
             return
         }
         guard unanswered.count < Route.requestsMax else {
             let text =
                 "This caller has \(unanswered.count) unanswered requests for the pipeline \"\(pipeline)\". Try again later."
-            return answers.append((request, .failure(PipelineError(.overloaded, text))))
+            return answers.append(Item(request, .failure(PipelineError(.overloaded, text))))
         }
-        unanswered[request] = PendingRequest(arguments: arguments, deadline: deadline)
+        unanswered[request] = PendingRequest(
+            arguments: arguments, timeout: max(0, timeout), deadline: time.deadline(after: max(0, timeout)))
         if isWelcome { unsent.append(request) }
     }
 
@@ -59,6 +68,12 @@ struct CallerState: ClientRole {
         if isWelcome { outbox.append(Packet(.cancel(request))) }
     }
 
+    mutating func consume(_ request: UInt64, at time: Int64) {
+        guard unanswered[request]?.isStreaming == true else { return }
+        unanswered[request]?.noteProgress(at: time)
+        outbox.append(Packet(.consumed(request)))
+    }
+
     mutating func receive(_ packet: Packet, at time: Int64) {
         switch packet.message {
         case .welcome:
@@ -67,11 +82,18 @@ struct CallerState: ClientRole {
         case .answers(let requests):
             for (request, value) in zip(requests, packet.values) where unanswered.removeValue(forKey: request) != nil {
                 if case .lost = value {
-                    answers.append((request, .failure(.noRoomForAnswer)))
+                    answers.append(Item(request, .failure(.noRoomForAnswer)))
                 } else {
-                    answers.append((request, value))
+                    answers.append(Item(request, value))
                 }
             }
+        case .piece(let request, _) where unanswered[request] != nil:
+            guard let piece = packet.values.first, piece.isPresent else {
+                cancel(request)
+                return answers.append(Item(request, .failure(.noRoomForAnswer)))
+            }
+            unanswered[request]?.noteProgress(at: time)
+            answers.append(Item(request, piece, kind: .piece))
         // A dispatcher sends the other messages only to workers and launchers.
         default: break
         }
@@ -80,6 +102,10 @@ struct CallerState: ClientRole {
     mutating func disconnect() {
         isWelcome = false
         unsent = []
+        for (request, pending) in unanswered where pending.isStreaming {
+            unanswered[request] = nil
+            answers.append(Item(request, .failure(.interrupted(by: "the loss of the dispatcher"))))
+        }
     }
 
     /// Fails the requests that are past their deadlines.
@@ -92,7 +118,7 @@ struct CallerState: ClientRole {
             let text =
                 "The pipeline \"\(pipeline)\" has not answered by the deadline. \(problem ?? "Allow more time.")"
             cancel(request)
-            answers.append((request, .failure(PipelineError(.timedOut, text))))
+            answers.append(Item(request, .failure(PipelineError(.timedOut, text))))
         }
     }
 }

@@ -55,7 +55,7 @@ final class DispatcherConnection<Role: ClientRole>: Sendable {
     }
 
     private static var notAnnounced: String {
-        "No worker has announced a pipeline of that name. Check the name, and start its workers."
+        "No worker has announced a pipeline of that name and with these parameters. Check the name, and start its workers."
     }
 
     /// A descriptor that is readable when ``wait(until:_:)`` has work.

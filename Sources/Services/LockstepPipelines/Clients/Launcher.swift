@@ -13,7 +13,7 @@ package final class Launcher: Sendable {
     }
 
     /// Waits for the next orders. Cancelling the task closes the launcher.
-    package func nextOrders() async throws -> [LaunchOrder] {
+    package func nextOrders() async throws -> LaunchOrders {
         try await connection.wait(on: queue) { [connection] in
             try connection.wait(until: .max) { $0.orders.take() }
         }

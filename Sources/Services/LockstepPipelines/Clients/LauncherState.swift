@@ -6,14 +6,15 @@ struct LauncherState: ClientRole {
     let hello: Hello
     var outbox: [Packet] = []
     /// The orders that have arrived; nil if none have. The dispatcher sends an empty list to a launcher without stages.
-    var orders: [LaunchOrder]?
+    var orders: LaunchOrders?
 
     var hasNews: Bool { orders != nil }
 
     mutating func receive(_ packet: Packet, at time: Int64) {
-        guard case .orders(let arrived) = packet.message else { return }
-        let earlier = orders ?? []
-        orders = Array((earlier + arrived).suffix(Self.ordersMax))
+        guard case .orders(var arrived) = packet.message else { return }
+        let earlier = orders?.stages ?? []
+        arrived.stages = Array((earlier + arrived.stages).suffix(Self.ordersMax))
+        orders = arrived
     }
 
     func disconnect() {}

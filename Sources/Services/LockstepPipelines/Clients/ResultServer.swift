@@ -14,7 +14,7 @@ final class ResultServer: Sendable {
         thread = try LinkThread("lockstep-result", waking: links.channels.wake) {
             for case (let peer, .packet(let packet)) in links.takeEvents(waitingUntil: nil) {
                 if case .fetch(let numbers) = packet.message {
-                    links.send(Packet(.results, numbers.map { results[$0] }), to: peer)
+                    links.send(Packet(.results(0), numbers.map { results[$0] }), to: peer)
                 }
             }
         }

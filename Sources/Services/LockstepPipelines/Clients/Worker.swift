@@ -1,23 +1,13 @@
 import Dispatch
 import Lockstep
-import Synchronization
 
-/// A connection that runs the batches of one stage, whose values are bytes. One thread at a time takes a batch and finishes it.
+/// A connection that runs the batches of one stage, whose values are bytes. One thread at a time takes the batches.
 package final class Worker: Sendable {
-    /// The batch that the stage is running.
-    private struct RunningBatch {
-        var requestCount = 0
-        /// The indices of the requests whose inputs could not be fetched. The stage does not see these requests.
-        var incomplete: [Int] = []
-    }
-
     private let connection: DispatcherConnection<WorkerState>
-    /// The number of values that the stage takes for each request.
-    private let inputCount: Int
     /// Nil if the large results of this worker pass through the dispatcher.
     private let resultServer: ResultServer?
     private let fetcher: ResultFetcher
-    private let running = Mutex(RunningBatch())
+    private let overlapsBatches: Bool
 
     /// - Parameters:
     ///   - address: The address at which workers of other hosts fetch this worker's large results.
@@ -32,56 +22,61 @@ package final class Worker: Sendable {
         }
         let state = WorkerState(graph, stage: stage, launched)
         let credentials = try client.channelCredentials()
-        inputCount = graph.stages[stage].inputs.count
+
         if let address {
             resultServer = try await ResultServer(state.keptResults, credentials, at: address, onThisHost: sharesMemory)
         } else {
             resultServer = nil
         }
+        overlapsBatches = graph.stages[stage].options.concurrency > 1
         fetcher = ResultFetcher(credentials)
         connection = try DispatcherConnection(state, of: client)
     }
 
-    /// Returns the inputs of the next batch, for each request in turn; nil at the deadline. They are bytes or buffers.
-    package func nextBatch(until deadline: Int64) throws -> [Value]? {
-        while let batch = try connection.wait(until: deadline, { $0.start() }) {
-            running.withLock { $0 = RunningBatch(requestCount: batch.count / inputCount) }
-            if batch.allSatisfy(\.isPresent) { return batch }
-            let inputs = fetcher.resolve(batch)
-            let requests = stride(from: 0, to: inputs.count, by: inputCount).map { inputs[$0...].prefix(inputCount) }
-            let incomplete = requests.indices.filter { !requests[$0].allSatisfy(\.isPresent) }
-            running.withLock { $0 = RunningBatch(requestCount: requests.count, incomplete: incomplete) }
-            let complete = requests.filter { $0.allSatisfy(\.isPresent) }
-            if !complete.isEmpty { return Array(complete.joined()) }
-            finish(with: [])
+    /// A descriptor that is readable when ``items(until:)`` has work.
+    package var descriptor: Int32 { connection.descriptor }
+
+    /// Returns the inputs of the next batch, for each request in turn, or some notices; nil at the deadline.
+    package func items(until deadline: Int64) throws -> [Item]? {
+        while var items = try connection.wait(until: deadline, { $0.take() }) {
+            if items.allSatisfy(\.value.isPresent) { return items }
+            for (index, value) in fetcher.resolve(items.map(\.value)).enumerated() { items[index].value = value }
+            let incomplete = Set(items.filter { !$0.value.isPresent }.map(\.request))
+            connection.update { state, _ in for ticket in incomplete.sorted() { state.noteIncomplete(ticket) } }
+            let complete = items.filter { !incomplete.contains($0.request) }
+            if !complete.isEmpty { return complete }
+            finish(items[0].request, with: [])
         }
         return nil
     }
 
-    func nextBatch(on queue: DispatchQueue) async throws -> [Value] {
-        try await connection.wait(on: queue) { try self.nextBatch(until: .max) }
+    func items(on queue: DispatchQueue) async throws -> [Item] {
+        try await connection.wait(on: queue) { try self.items(until: .max) }
     }
 
-    /// Sends one result or failure for each request that ``nextBatch(until:)`` has returned.
-    package func finish(with results: [Value]) {
-        let batch = running.withLock { $0 }
-        let expected = batch.requestCount - batch.incomplete.count
-        guard results.count == expected else {
-            return fail("it has returned \(results.count) results for \(expected) requests. Return one for each.")
-        }
-        var values = results
-        for index in batch.incomplete { values.insert(.lost, at: index) }
+    /// Asks for a further batch while others run, up to ``StageOptions/concurrency``.
+    package func ask() { if overlapsBatches { connection.update { state, _ in state.ask() } } }
+
+    /// Tells the dispatcher to send no further batch.
+    package func leave() { connection.update { state, _ in state.leave() } }
+
+    /// Sends a piece of a request's stream. The last piece is the answer, and the request's result in its batch is then ignored.
+    package func yield(_ piece: Value, for ticket: UInt64, isLast: Bool) {
+        connection.update { state, _ in state.yield(piece, for: ticket, isLast: isLast) }
+    }
+
+    /// Sends one result or failure for each request of the batch that has a ticket.
+    package func finish(_ ticket: UInt64, with results: [Value]) {
         connection.update { state, isOnDispatchersHost in
             // On the dispatcher's host a buffer is passed without a copy, and outlives this worker.
-            let keepsResults = !isOnDispatchersHost && state.batch?.mayKeep == true
-            if keepsResults, let resultServer { values = values.map(resultServer.keep) }
-            state.finish(with: Packet(.results, values))
+            let server = isOnDispatchersHost ? nil : resultServer
+            state.finish(ticket, with: results) { server?.keep($0) ?? $0 }
         }
     }
 
-    /// Reports that the stage has thrown an error. The dispatcher finds out which request has caused it.
-    package func fail(_ reason: String) {
-        connection.update { state, _ in state.finish(with: Packet(.failed(PipelineError(.stageFailed, reason)))) }
+    /// Reports that the stage has thrown an error for a batch. The dispatcher finds out which request has caused it.
+    package func fail(_ ticket: UInt64, _ reason: String) {
+        connection.update { state, _ in state.fail(ticket, reason) }
     }
 
     package func close() { connection.close() }

@@ -6,19 +6,19 @@ import Lockstep
 /// their unanswered requests again.
 final class Dispatcher {
     private enum Role {
-        /// A caller has no route until a worker or a launcher has announced its pipeline.
-        case caller(pipeline: String, encoding: String, Route?)
-        case worker(Route, stage: Int, Pool.Worker)
+        /// A caller has no deployment until a worker or a launcher has announced its pipeline.
+        case caller(Demand, Deployment?)
+        case worker(Route, stage: Int, ConnectedWorker)
         case launcher(ConnectedLauncher)
         /// A worker that its launcher is about to kill. If its connection were closed, it would come back and take a batch.
         case dismissed(until: Int64)
 
-        var route: Route? {
+        var pipeline: String? {
             switch self {
-            case .caller(_, _, let route): route
-            case .worker(let route, _, _): route
-            case .launcher(let launcher): launcher.route
-            case .dismissed: nil
+            case .caller(let demand, _?): demand.pipeline
+            case .worker(let route, _, _): route.graph.name
+            case .launcher(let launcher): launcher.route.graph.name
+            case .caller(_, nil), .dismissed: nil
             }
         }
     }
@@ -31,14 +31,14 @@ final class Dispatcher {
     private static let emptyTicksMax = 20
 
     let outbox = Outbox()
-    private(set) var routes: [String: Route] = [:]
+    private(set) var deployments: [String: Deployment] = [:]
     private var peers: [Peer: Role] = [:]
-    /// The launchers, the oldest first.
-    private var launchers: [ConnectedLauncher] = []
     private let loadMax: Route.Load
 
     init(loadMax: Route.Load) { self.loadMax = loadMax }
 
+    var routes: some Collection<Route> { deployments.values.lazy.flatMap(\.routes) }
+    private var launchers: [ConnectedLauncher] { routes.flatMap(\.launchers) }
     var connected: some Collection<Peer> { peers.keys }
 
     /// Returns the number of ticks of silence after which a peer counts as dead.
@@ -52,18 +52,30 @@ final class Dispatcher {
         switch (packet.message, peers[peer]) {
         case (.hello(let hello), nil):
             do { try admit(peer, hello, at: time) } catch { outbox.send(.refusal(error), to: peer) }
-        case (.submit(let number, let timeout), .caller(_, _, let route?)):
-            route.submit(number, packet.values, from: peer, timeout: timeout, at: time) { stage in
-                launchers.contains { $0.serves(stage, of: route) }
+        case (.submit(let number, let timeout), .caller(let demand, let deployment?)):
+            guard let route = deployment.route(for: demand, argumentCount: packet.values.count) else {
+                let error = PipelineError(
+                    .mismatch,
+                    "The parameters of the pipeline \"\(demand.pipeline)\" have changed. Give this caller the new code."
+                )
+                return outbox.answer(number, with: .failure(error), to: peer)
             }
-        case (.cancel(let number), .caller(_, _, let route?)): route.cancel(number, of: peer, at: time)
-        case (.ready, .worker(let route, let stage, let worker)) where worker.batch == nil:
-            route.pools[stage].free(worker, at: time)
-        case (.started, .worker(_, _, let worker)): worker.confirmStart()
-        case (.results, .worker(let route, let stage, let worker)):
-            route.finish(worker, of: stage, with: .success(packet.values), at: time)
-        case (.failed(let error), .worker(let route, let stage, let worker)):
-            route.finish(worker, of: stage, with: .failure(error), at: time)
+            route.submit(number, packet.values, from: peer, demand, timeout: timeout, at: time)
+        case (.cancel(let number), .caller(_, let deployment?)):
+            for route in deployment.routes { route.cancel(number, of: peer, at: time) }
+        case (.consumed(let number), .caller(_, let deployment?)):
+            for route in deployment.routes { route.noteConsumed(number, by: peer, at: time) }
+        case (.ready, .worker(let route, let stage, let worker)): route.pools[stage].noteReady(worker)
+        case (.leave, .worker(let route, let stage, let worker)): route.pools[stage].noteLeaving(worker)
+        case (.started(let ticket), .worker(_, _, let worker)):
+            if let index = worker.indexOfBatch(with: ticket) { worker.batches[index].isSuspect = false }
+        case (.piece(let ticket, let isLast), .worker(let route, let stage, let worker))
+        where stage == route.pools.count - 1:
+            route.pass(packet.values.first ?? .lost, for: ticket, from: worker, isLast: isLast, at: time)
+        case (.results(let ticket), .worker(let route, let stage, let worker)):
+            route.finish(ticket, on: worker, of: stage, with: .success(packet.values), at: time)
+        case (.failed(let ticket, let error), .worker(let route, let stage, let worker)):
+            route.finish(ticket, on: worker, of: stage, with: .failure(error), at: time)
             if route.pools[stage].decideToReplace(worker, at: time) { retire(worker, of: stage, at: time) }
         // A worker is dismissed only while it is idle, so its messages have no results.
         case (_, .dismissed): break
@@ -74,15 +86,14 @@ final class Dispatcher {
 
     /// Forgets a peer whose connection has ended.
     func remove(_ peer: Peer, at time: Int64) {
-        guard let role = peers.removeValue(forKey: peer), let route = role.route else { return }
+        guard let role = peers.removeValue(forKey: peer), let pipeline = role.pipeline else { return }
         switch role {
         case .dismissed: break
-        case .caller: route.remove(caller: peer, at: time)
-        case .launcher: launchers.removeAll { $0.peer == peer }
-        case .worker(_, let stage, let worker): route.remove(worker, of: stage, at: time)
+        case .caller(_, let deployment): for route in deployment?.routes ?? [] { route.remove(caller: peer, at: time) }
+        case .launcher(let launcher): launcher.route.launchers.removeAll { $0 === launcher }
+        case .worker(let route, let stage, let worker): route.remove(worker, of: stage, at: time)
         }
-        let isInUse = peers.values.contains { $0.route === route }
-        if !isInUse, routes[route.graph.name] === route { routes[route.graph.name] = nil }
+        if !peers.values.contains(where: { $0.pipeline == pipeline }) { deployments[pipeline] = nil }
     }
 
     private func close(_ peer: Peer, at time: Int64) {
@@ -91,98 +102,73 @@ final class Dispatcher {
     }
 
     /// The time at which ``advance(to:)`` has work although nothing has happened.
-    var deadline: Int64 { routes.values.reduce(.max) { min($0, $1.deadline) } }
+    var deadline: Int64 { routes.reduce(.max) { min($0, $1.deadline) } }
 
     /// Acts on the events of a turn, and on the time.
-    func advance(to time: Int64) { for route in routes.values { route.advance(to: time) } }
+    func advance(to time: Int64) { for route in routes { route.advance(to: time) } }
 
     // MARK: - Greetings
 
     private func admit(_ peer: Peer, _ hello: Hello, at time: Int64) throws(PipelineError) {
         switch hello {
-        case .caller(let pipeline, let encoding):
-            peers[peer] = .caller(pipeline: pipeline, encoding: encoding, nil)
-            if let route = routes[pipeline] { welcome(caller: peer, to: route) }
-            return
+        case .caller(let demand):
+            peers[peer] = .caller(demand, nil)
+            return welcome(caller: peer)
         case .worker(let graph, let stage, let launched):
             let route = try route(for: graph, stages: [stage], at: time)
-            let worker = Pool.Worker(peer, launched, at: time)
+            let worker = ConnectedWorker(peer, launched, at: time)
             route.pools[stage].add(worker)
             peers[peer] = .worker(route, stage: stage, worker)
         case .launcher(let graph, let stages, let id):
+            for former in launchers where former.id == id { close(former.peer, at: time) }
             let launcher = ConnectedLauncher(
                 peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
-            for former in launchers where former.id == id { close(former.peer, at: time) }
-            launchers.append(launcher)
+            launcher.route.launchers.append(launcher)
             peers[peer] = .launcher(launcher)
-            // Closing the former connection has removed the route if no other peer uses it.
-            routes[graph.name] = launcher.route
         }
         outbox.send(.welcome, to: peer)
     }
 
-    private func welcome(caller peer: Peer, to route: Route) {
-        guard case .caller(route.graph.name, let encoding, nil) = peers[peer] else { return }
-        guard encoding == route.graph.encoding else {
+    /// Welcomes a caller that waits, if some version can take its requests.
+    private func welcome(caller peer: Peer) {
+        guard case .caller(let demand, nil) = peers[peer], let deployment = deployments[demand.pipeline] else { return }
+        let graphs = deployment.routes.map(\.graph)
+        if graphs.contains(where: demand.isMet) {
+            peers[peer] = .caller(demand, deployment)
+            outbox.send(.welcome, to: peer)
+        } else if let graph = graphs.first, !graphs.contains(where: { $0.encoding == demand.encoding }) {
             let text = """
-                The values of the pipeline "\(route.graph.name)" are encoded as "\(route.graph.encoding)", and this caller uses \
-                "\(encoding)". Call the pipeline from the language of its stages, or over HTTP.
+                The values of the pipeline "\(graph.name)" are encoded as "\(graph.encoding)", and this caller uses \
+                "\(demand.encoding)". Call the pipeline from the language of its stages, or over HTTP.
                 """
-            return outbox.send(.refusal(PipelineError(.mismatch, text)), to: peer)
+            outbox.send(.refusal(PipelineError(.mismatch, text)), to: peer)
         }
-        peers[peer] = .caller(pipeline: route.graph.name, encoding: encoding, route)
-        outbox.send(.welcome, to: peer)
     }
 
-    /// Returns the route for a worker or a launcher. Its graph replaces one that has no workers and no launchers.
+    /// Returns the route for a worker or a launcher.
     private func route(for graph: Graph, stages: [Int], at time: Int64) throws(PipelineError) -> Route {
         try graph.check()
-        let hasRoom = routes[graph.name] != nil || routes.count < Self.pipelinesMax
+        let hasRoom = deployments[graph.name] != nil || deployments.count < Self.pipelinesMax
         guard stages.allSatisfy(graph.stages.indices.contains), hasRoom else {
             throw PipelineError(
                 .invalid, "A stage does not exist, or the cluster has its limit of \(Self.pipelinesMax) pipelines.")
         }
-        if let known = routes[graph.name] {
-            if known.graph.fits(graph) {
-                known.adopt(graph)
-                return known
-            }
-            let hasWorkers = known.pools.contains { !$0.workers.isEmpty }
-            let hasLaunchers = launchers.contains { $0.route === known }
-            guard !hasWorkers, !hasLaunchers else { throw Self.mismatch(of: graph, with: known.graph) }
-            for (peer, role) in peers where role.route === known { close(peer, at: time) }
-        }
-        let route = Route(graph, loadMax: loadMax, outbox, at: time)
-        routes[graph.name] = route
-        for peer in peers.keys { welcome(caller: peer, to: route) }
+        let deployment = deployments[graph.name] ?? Deployment()
+        let route = try deployment.route(for: graph) { Route(graph, loadMax: loadMax, outbox, at: time) }
+        deployments[graph.name] = deployment
+        for peer in peers.keys { welcome(caller: peer) }
         return route
-    }
-
-    private static func mismatch(of graph: Graph, with running: Graph) -> PipelineError {
-        guard running.version == graph.version else {
-            return PipelineError(
-                .mismatch,
-                """
-                The pipeline "\(graph.name)" runs with the version "\(running.version)" of its code, and this process has \
-                the version "\(graph.version)". Stop all its workers first, or give the new pipeline another name.
-                """)
-        }
-        return PipelineError(
-            .mismatch,
-            """
-            The pipeline "\(graph.name)" runs with another graph, whose stages are \(running.stages.map(\.name)). Stop \
-            all its workers first, or give the new pipeline another name.
-            """)
     }
 
     // MARK: - Periodic work
 
     /// Ends the workers that hang, shrinks the pools, and tells the launchers how many workers are wanted.
     func tick(at time: Int64) {
-        for route in routes.values {
+        for deployment in deployments.values { deployment.tick(at: time) }
+        for route in routes {
             for (stage, pool) in route.pools.enumerated() {
                 pool.prune()
-                for worker in pool.workers.values where worker.busyTime(at: time) > pool.options.timeout.nanoseconds {
+                for worker in pool.workers.values where worker.silentTime(at: time) > pool.options.timeout.nanoseconds {
                     dismiss(worker, of: stage)
                     close(worker.peer, at: time)
                 }
@@ -201,11 +187,15 @@ final class Dispatcher {
     private func resize(_ stage: Int, of route: Route, dismissesSurplus: Bool, at time: Int64) {
         let pool = route.pools[stage]
         // The launchers with the most workers come first, because an uneven rest goes to the first launchers.
-        let serving = launchers.filter { $0.serves(stage, of: route) }
+        let serving = route.launchers.filter { $0.serves(stage) }
             .map { (launcher: $0, workerCount: $0.processes(in: pool).count) }
             .sorted { $0.workerCount > $1.workerCount }
-        let independentWorkers = pool.workers.count - serving.reduce(0) { $0 + $1.workerCount }
-        let wanted = max(0, pool.wanted - independentWorkers)
+        let independentWorkers = pool.workers.values.count { worker in
+            worker.phase != .leaving && !serving.contains { $0.launcher.id == worker.launched?.launcher }
+        }
+        // Beside another version, even a stage that scales to zero has to show that it can be loaded.
+        let needsProof = !pool.hasHadWorker && deployments[route.graph.name]?.routes.count != 1
+        let wanted = max(0, max(pool.wanted, needsProof ? 1 : 0) - independentWorkers)
         func share(at index: Int, among count: Int) -> Int { (wanted + count - 1 - index) / count }
 
         for (index, (launcher, workerCount)) in serving.enumerated() {
@@ -228,14 +218,14 @@ final class Dispatcher {
     }
 
     /// Takes an idle worker out of its pool, and has it killed.
-    private func retire(_ worker: Pool.Worker, of stage: Int, at time: Int64) {
+    private func retire(_ worker: ConnectedWorker, of stage: Int, at time: Int64) {
         dismiss(worker, of: stage)
         remove(worker.peer, at: time)
         peers[worker.peer] = .dismissed(until: time + Self.dismissalNanoseconds)
     }
 
     /// Adds a worker to the processes that its launcher is told to kill at the next tick.
-    private func dismiss(_ worker: Pool.Worker, of stage: Int) {
+    private func dismiss(_ worker: ConnectedWorker, of stage: Int) {
         guard let launched = worker.launched else { return }
         launchers.first { $0.id == launched.launcher }?.dismissals[stage, default: []].append(launched.process)
     }
@@ -246,19 +236,19 @@ final class Dispatcher {
     func checkInvariants() -> [String] {
         var violations: [String] = []
         for (peer, role) in peers {
-            if let route = role.route, routes[route.graph.name] !== route {
-                violations.append("Peer \(peer) uses a route that has been removed.")
+            if case .worker(let route, _, _) = role, !routes.contains(where: { $0 === route }) {
+                violations.append("Worker \(peer) uses a route that has been removed.")
             }
             if case .worker(let route, let stage, let worker) = role, route.pools[stage].workers[peer] !== worker {
                 violations.append("Worker \(peer) is missing from its pool.")
             }
         }
-        for (name, route) in routes {
+        for name in deployments.keys where !peers.values.contains(where: { $0.pipeline == name }) {
+            violations.append("No peer uses the pipeline \"\(name)\".")
+        }
+        for route in routes {
             violations += route.checkInvariants()
-            if !peers.values.contains(where: { $0.route === route }) {
-                violations.append("No peer uses the route \"\(name)\".")
-            }
-            for peer in route.pools.flatMap(\.workers.keys) where peers[peer]?.route !== route {
+            for peer in route.pools.flatMap(\.workers.keys) where peers[peer] == nil {
                 violations.append("Worker \(peer) is in a pool, but is not connected.")
             }
         }

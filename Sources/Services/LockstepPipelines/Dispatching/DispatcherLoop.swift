@@ -85,7 +85,9 @@ final class DispatcherLoop {
         guard time >= reportedAt + Self.reportNanoseconds else { return }
         let seconds = Double(time - reportedAt) / 1e9
         reportedAt = time
-        let statuses = dispatcher.routes.values.map { $0.takeStatus(seconds: seconds) }.sorted { $0.name < $1.name }
+        let statuses = dispatcher.deployments.values.compactMap { $0.serving?.takeStatus(seconds: seconds) }.sorted {
+            $0.name < $1.name
+        }
         reporter.offer(statuses)
     }
 }

@@ -6,56 +6,6 @@ import Lockstep
 /// At most ``size`` workers run at a time. The worker that was busy last gets the next batch, so the other workers are on standby
 /// without knowing it. Resizing changes only that number.
 final class Pool {
-    /// The dispatcher's record of one connected worker.
-    final class Worker {
-        enum State {
-            /// The worker has connected, and has not sent `ready` yet.
-            case starting(since: Int64)
-            case idle
-            case running(Batch, since: Int64)
-        }
-
-        let peer: Peer
-        /// Nil if no launcher has started the worker.
-        let launched: Launched?
-        fileprivate(set) var state: State
-        /// The number of single requests for which the stage has thrown an error since this worker's last result.
-        var failuresInRow = 0
-
-        init(_ peer: Peer, _ launched: Launched?, at time: Int64) {
-            self.peer = peer
-            self.launched = launched
-            state = .starting(since: time)
-        }
-
-        /// The batch that the worker runs; nil if it runs none.
-        var batch: Batch? { if case .running(let batch, _) = state { batch } else { nil } }
-
-        /// Returns the time for which the worker has been starting or running its batch; 0 while it is idle.
-        func busyTime(at time: Int64) -> Int64 {
-            switch state {
-            case .starting(let since), .running(_, let since): time - since
-            case .idle: 0
-            }
-        }
-
-        /// Notes that the worker has begun a suspect batch, so that its death counts against the request.
-        func confirmStart() {
-            guard case .running(var batch, let since) = state else { return }
-            batch.isSuspect = false
-            state = .running(batch, since: since)
-        }
-    }
-
-    struct Batch {
-        var requests: [Request]
-        /// True if a worker has died with the request. The next death counts only if the worker has confirmed its start, because
-        /// the dispatcher may give the request to a worker that is already dying.
-        var isSuspect = false
-
-        var hasEnded: Bool { requests.allSatisfy(\.hasEnded) }
-    }
-
     /// A batch takes no further request when its small inputs have this many bytes, because they all travel in one message.
     private static let inlineBytesMax = 4 << 20
     /// A batch takes no further request when it has this many large inputs, because each takes a descriptor in the worker.
@@ -78,11 +28,13 @@ final class Pool {
     }
     /// The number of workers that may run at a time.
     private(set) var size: Int
-    private(set) var workers: [Peer: Worker] = [:]
+    private(set) var workers: [Peer: ConnectedWorker] = [:]
     /// The workers that wait for a batch. The worker that was busy last is at the end.
-    private(set) var idle: [Worker] = []
+    private(set) var idle: [ConnectedWorker] = []
     /// The number of workers that have a batch.
     private(set) var running = 0
+    /// True if some worker has been ready, which shows that the stage can be loaded.
+    private(set) var hasHadWorker = false
     /// The number of the pipeline's requests for which this stage has not finished.
     var unfinished = 0
     /// A low estimate of the time of one batch.
@@ -116,25 +68,35 @@ final class Pool {
 
     // MARK: - Workers
 
-    func add(_ worker: Worker) { workers[worker.peer] = worker }
+    func add(_ worker: ConnectedWorker) { workers[worker.peer] = worker }
 
-    /// Makes a worker idle, and returns the batch that it has run.
+    /// Notes that a worker can take a batch.
+    func noteReady(_ worker: ConnectedWorker) {
+        guard worker.phase != .leaving else { return }
+        if worker.phase == .starting { idle.append(worker) }
+        worker.phase = .asking
+        hasHadWorker = true
+    }
+
+    func noteLeaving(_ worker: ConnectedWorker) {
+        if worker.isRunning { running -= 1 }
+        worker.phase = .leaving
+        idle.removeAll { $0 === worker }
+    }
+
+    /// Takes a finished batch from its worker.
     @discardableResult
-    func free(_ worker: Worker, at time: Int64) -> Batch? {
-        switch exchange(&worker.state, with: .idle) {
-        case .idle:
-            return nil
-        case .starting:
-            idle.append(worker)
-            return nil
-        case .running(let batch, let since):
+    func takeBatch(at index: Int, from worker: ConnectedWorker, at time: Int64) -> Batch {
+        let batch = worker.batches.remove(at: index)
+        updateEstimates(requestCount: batch.requests.count, elapsed: time - batch.start)
+        figures.add(batchOf: batch.requests.count, nanoseconds: time - batch.start)
+        noteReady(worker)
+        if worker.batches.isEmpty, worker.phase != .leaving {
             idle.append(worker)
             running -= 1
-            busyTime += time - max(since, measuredSince)
-            updateEstimates(requestCount: batch.requests.count, elapsed: time - since)
-            figures.add(batchOf: batch.requests.count, nanoseconds: time - since)
-            return batch
+            busyTime += time - max(worker.busySince, measuredSince)
         }
+        return batch
     }
 
     /// Lets the estimates fall at once and rise slowly, so that one slow batch does not make the pipeline refuse requests.
@@ -148,19 +110,20 @@ final class Pool {
         requestTime = min(requestTime, timePerRequest)
     }
 
-    /// Removes a worker, and lets each request of its batch run again alone. Returns the requests that have had all their attempts.
-    func remove(_ worker: Worker, of stage: Int) -> [Request] {
+    /// Removes a worker, and lets each of its requests run again in a batch of its own. Returns the requests that must not run again.
+    func remove(_ worker: ConnectedWorker, of stage: Int) -> [Request] {
         workers[worker.peer] = nil
-        idle.removeAll { $0 === worker }
-        guard case .running(let batch, _) = exchange(&worker.state, with: .idle) else { return [] }
-        running -= 1
+        noteLeaving(worker)
         var exhausted: [Request] = []
-        for request in batch.requests where !request.hasEnded {
-            if !batch.isSuspect { request.deaths[stage, default: 0] += 1 }
-            if request.deaths[stage, default: 0] >= options.attempts {
-                exhausted.append(request)
-            } else {
-                retries.append(Batch(requests: [request], isSuspect: true))
+        for batch in exchange(&worker.batches, with: []) {
+            for request in batch.requests where !request.hasEnded {
+                if !batch.isSuspect { request.deaths[stage, default: 0] += 1 }
+                let attemptsLeft = options.attempts - request.deaths[stage, default: 0]
+                if attemptsLeft <= 0 || request.stream != nil {
+                    exhausted.append(request)
+                } else {
+                    retries.append(Batch(requests: [request], isSuspect: true, runsAlone: attemptsLeft == 1))
+                }
             }
         }
         return exhausted
@@ -169,10 +132,10 @@ final class Pool {
     /// Returns true if a worker that keeps failing is to be replaced now, and notes the time of that replacement.
     ///
     /// Some errors break a process for good, as an error of a GPU does. Only a worker that has a launcher can be replaced.
-    func decideToReplace(_ worker: Worker, at time: Int64) -> Bool {
+    func decideToReplace(_ worker: ConnectedWorker, at time: Int64) -> Bool {
         let seemsBroken = worker.failuresInRow >= Self.failuresInRowMax
         let hasReplacedRecently = time < replacedAt + Self.replacementInterval
-        guard worker.launched != nil, seemsBroken, !hasReplacedRecently else { return false }
+        guard worker.launched != nil, seemsBroken, worker.batches.isEmpty, !hasReplacedRecently else { return false }
         replacedAt = time
         return true
     }
@@ -195,20 +158,40 @@ final class Pool {
         retries.removeAll { $0.hasEnded }
     }
 
-    /// Gives a batch to an idle worker, and returns that worker; nil if no request waits, or no further worker may run.
-    func assign(_ eligible: Eligibility, at time: Int64) -> Worker? {
-        guard let growthTime = growthTime(for: eligible) else { return nil }
-        if running >= size {
-            guard growthTime <= time else { return nil }
-            size += 1
-            grownAt = time
-        }
-        guard let worker = idle.popLast() else { return nil }
+    /// Gives a batch to a worker, and returns that worker; nil if no request waits, or no further worker may run.
+    func assign(_ eligible: Eligibility, at time: Int64) -> ConnectedWorker? {
+        guard let growthTime = growthTime(for: eligible), let worker = takeWorker(mayGrow: growthTime <= time, at: time)
+        else { return nil }
         var batch = retries.popFirst() ?? takeFromQueue(eligible, at: time)
         batch.requests.removeAll(where: \.hasEnded)
-        worker.state = .running(batch, since: time)
-        running += 1
+        batch.tickets = worker.nextTicket..<worker.nextTicket + UInt64(batch.requests.count)
+        batch.start = time
+        batch.lastProgress = time
+        if worker.batches.isEmpty {
+            running += 1
+            worker.busySince = time
+        }
+        worker.nextTicket = batch.tickets.upperBound
+        worker.batches.append(batch)
+        worker.phase = .occupied
         return worker
+    }
+
+    /// Returns an idle worker within the pool's size, or else a running worker that has room, or else a standby worker.
+    private func takeWorker(mayGrow: Bool, at time: Int64) -> ConnectedWorker? {
+        if running < size, let worker = idle.popLast() { return worker }
+        if options.concurrency > 1, retries.first?.runsAlone != true {
+            let able = workers.values.filter {
+                $0.phase == .asking && (1..<options.concurrency).contains($0.batches.count) && !$0.batches[0].runsAlone
+            }
+            if let worker = able.min(by: { ($0.batches.count, $0.peer) < ($1.batches.count, $1.peer) }) {
+                return worker
+            }
+        }
+        guard running >= size, mayGrow else { return nil }
+        size += 1
+        grownAt = time
+        return idle.popLast()
     }
 
     /// Returns the time at which a full pool grows for the requests that wait; nil if no request waits.
@@ -257,7 +240,7 @@ final class Pool {
         guard span >= options.shrinkAfter.nanoseconds else { return false }
         var busy = busyTime
         for worker in workers.values {
-            if case .running(_, let since) = worker.state { busy += time - max(since, start) }
+            if worker.isRunning { busy += time - max(worker.busySince, start) }
         }
         measuredSince = time
         busyTime = 0
@@ -275,18 +258,18 @@ final class Pool {
 
     /// The requests in the queue, in the retries and in the workers' batches, including requests that have ended.
     var heldRequests: [Request] {
-        queue.map(\.request) + retries.flatMap(\.requests) + workers.values.compactMap(\.batch).flatMap(\.requests)
+        queue.map(\.request) + retries.flatMap(\.requests) + workers.values.flatMap(\.batches).flatMap(\.requests)
     }
 
     /// Returns a sentence for each broken invariant of the pool.
     func checkInvariants() -> [String] {
         var violations: [String] = []
         if !options.workers.contains(size) { violations.append("The size \(size) is outside \(options.workers).") }
-        let batchCount = workers.values.count { $0.batch != nil }
+        let batchCount = workers.values.count(where: \.isRunning)
         if running != batchCount {
             violations.append("\(batchCount) workers have a batch, but \(running) count as running.")
         }
-        let idlePeers = workers.values.filter { if case .idle = $0.state { true } else { false } }.map(\.peer).sorted()
+        let idlePeers = workers.values.filter { $0.phase == .asking && $0.batches.isEmpty }.map(\.peer).sorted()
         if idle.map(\.peer).sorted() != idlePeers {
             violations.append("The workers \(idlePeers) are idle, but \(idle.map(\.peer)) are listed as idle.")
         }

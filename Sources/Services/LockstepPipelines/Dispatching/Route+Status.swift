@@ -7,7 +7,8 @@ extension Route {
             .nanoseconds(latencies.isEmpty ? 0 : latencies[latencies.count * percent / 100])
         }
         return PipelineStatus(
-            name: graph.name, stages: stages, rate: Double(results) / seconds, p50: percentile(50), p95: percentile(95),
+            name: graph.name, version: graph.version, stages: stages, rate: Double(results) / seconds,
+            p50: percentile(50), p95: percentile(95),
             results: figures.results, errors: figures.errors)
     }
 

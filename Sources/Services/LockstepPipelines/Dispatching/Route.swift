@@ -1,6 +1,6 @@
 import Lockstep
 
-/// The requests of one pipeline on their way through its pools. Times are in nanoseconds.
+/// The requests of one version of a pipeline on their way through its pools. Times are in nanoseconds.
 final class Route {
     /// The memory and the descriptors that the values of waiting requests take at the dispatcher.
     struct Load: Equatable {
@@ -23,10 +23,17 @@ final class Route {
     /// The least time between two searches for late requests, because a search goes through all requests.
     private static let deadlineResolution: Int64 = 5_000_000
 
+    /// The most pieces of a stream that its caller has not consumed. A worker pauses long before.
+    private static let unconsumedPiecesMax = 1024
+
     private(set) var graph: Graph
     /// The pool of each stage.
     let pools: [Pool]
     var figures = PipelineFigures()
+    /// The launchers of this version, the oldest first.
+    var launchers: [ConnectedLauncher] = []
+    /// True if a worker may run a request that has ended.
+    private var hasWithdrawals = false
     /// The requests by their callers and numbers.
     private var requests: [Peer: [UInt64: Request]] = [:]
     private var requestCount = 0
@@ -56,33 +63,68 @@ final class Route {
         }
     }
 
-    /// Takes over the options of a graph that has the same stages.
+    /// Takes over the options of a graph that has the same stages. A further process does not make its version newer.
     func adopt(_ graph: Graph) {
+        let releaseTime = hasProcesses ? min(self.graph.releaseTime, graph.releaseTime) : graph.releaseTime
         self.graph = graph
+        self.graph.releaseTime = releaseTime
         for (pool, stage) in zip(pools, graph.stages) { pool.options = stage.options }
+    }
+
+    // MARK: - Versions
+
+    var hasProcesses: Bool { !launchers.isEmpty || pools.contains { !$0.workers.isEmpty } }
+
+    /// True if all stages are served. A launcher replaces a dead worker, so that death does not bring an older version back.
+    var isReady: Bool { pools.indices.allSatisfy(isServed) }
+
+    private func isServed(_ stage: Int) -> Bool {
+        pools[stage].hasHadWorker
+            && (hasLauncher(for: stage) || pools[stage].workers.values.contains { $0.phase != .leaving })
+    }
+
+    private func hasLauncher(for stage: Int) -> Bool { launchers.contains { $0.serves(stage) } }
+
+    /// Lets the requests that need a stage without workers begin again in another version.
+    func moveStrandedRequests(at time: Int64, to successor: (Demand) -> Route?) {
+        for stage in pools.indices where !isServed(stage) {
+            let running = Set(
+                pools[stage].workers.values.flatMap(\.batches).flatMap(\.requests).map(ObjectIdentifier.init))
+            for request in requests.values.flatMap(\.values).sorted(by: { $0.arrival < $1.arrival }) {
+                let isStranded = !request.has(graph.result(of: stage)) && !running.contains(ObjectIdentifier(request))
+                guard isStranded, let next = successor(request.demand) else { continue }
+                next.begin(copy(of: request, stages: next.pools.count), at: time)
+                end(request, with: nil, at: time)
+            }
+        }
+    }
+
+    private func copy(of request: Request, stages: Int) -> Request {
+        Request(
+            from: request.caller, request.demand, number: request.number,
+            arguments: Array(request.values[..<graph.argumentCount]), stages: stages, arrival: request.arrival,
+            timeout: request.timeout)
     }
 
     // MARK: - Beginning and ending
 
     /// Begins a request, or answers it with the reason why it is refused. A request that is known already is ignored.
-    ///
-    /// - Parameter canGrow: Returns true if a launcher can add workers to a stage.
     func submit(
-        _ number: UInt64, _ values: [Value], from caller: Peer, timeout: Int64, at time: Int64, canGrow: (Int) -> Bool
+        _ number: UInt64, _ values: [Value], from caller: Peer, _ demand: Demand, timeout: Int64, at time: Int64
     ) {
         guard requests[caller]?[number] == nil else { return }
-        if let error = reasonToRefuse(values, timeout: timeout, canGrow) {
+        if let error = reasonToRefuse(values, timeout: timeout) {
             figures.count(error.code)
             outbox.answer(number, with: .failure(error), to: caller)
             return
         }
         let request = Request(
-            from: caller, number: number, arguments: values, stages: pools.count, arrival: time,
-            deadline: time.deadline(after: max(0, timeout)))
+            from: caller, demand, number: number, arguments: values, stages: pools.count, arrival: time,
+            timeout: max(0, timeout))
         begin(request, at: time)
     }
 
-    private func reasonToRefuse(_ values: [Value], timeout: Int64, _ canGrow: (Int) -> Bool) -> PipelineError? {
+    private func reasonToRefuse(_ values: [Value], timeout: Int64) -> PipelineError? {
         func overloaded(_ reason: String) -> PipelineError {
             PipelineError(
                 .overloaded, "The pipeline \"\(graph.name)\" is overloaded: \(reason). Try again later, or add workers."
@@ -102,7 +144,7 @@ final class Route {
         // A margin of a tenth keeps the accepted requests from waiting until just before their deadlines.
         let availableTime = timeout / 10 * 9
         for (stage, pool) in pools.enumerated() {
-            let wait = expectedWait(in: pool, canGrow: canGrow(stage))
+            let wait = expectedWait(in: pool, canGrow: hasLauncher(for: stage))
             if wait > 0, wait + runningTime > availableTime {
                 return overloaded(
                     "the stage \"\(graph.stages[stage].name)\" could not finish its \(pool.unfinished) requests before the deadline"
@@ -116,7 +158,7 @@ final class Route {
     private func expectedWait(in pool: Pool, canGrow: Bool) -> Int64 {
         let workersMax = pool.options.workers.upperBound
         let workerCount = canGrow ? workersMax : max(1, min(workersMax, pool.workers.count))
-        let requestsPerWorker = pool.unfinished / workerCount
+        let requestsPerWorker = pool.unfinished / (workerCount * pool.options.concurrency)
         let timeOfFullBatches = Int64(requestsPerWorker / pool.options.batch) * pool.batchTime
         // This estimate is for a stage whose time grows with its batch, which may never be full.
         let timeOfRequests = requestsPerWorker > 1 ? Int64(requestsPerWorker) * pool.requestTime : 0
@@ -142,6 +184,7 @@ final class Route {
         requestCount -= 1
         for value in request.values.indices { drop(value, of: request) }
         for (stage, pool) in pools.enumerated() where !request.has(graph.result(of: stage)) { pool.unfinished -= 1 }
+        if answer?.isPresent != true { hasWithdrawals = true }
         guard let answer else { return }
         if case .failure(let error) = answer {
             figures.count(error.code)
@@ -179,9 +222,10 @@ final class Route {
 
     /// Begins a request anew, because one of its values is lost.
     private func restart(_ request: Request, at time: Int64) {
-        let again = Request(
-            from: request.caller, number: request.number, arguments: Array(request.values[..<graph.argumentCount]),
-            stages: pools.count, arrival: request.arrival, deadline: request.deadline)
+        guard request.stream == nil else {
+            return end(request, with: .failure(.interrupted(by: "a piece that did not fit into memory")), at: time)
+        }
+        let again = copy(of: request, stages: pools.count)
         again.restarts = request.restarts + 1
         again.deaths = request.deaths
         guard again.restarts <= Self.restartsMax else {
@@ -206,15 +250,21 @@ final class Route {
     // MARK: - Workers
 
     /// Takes a worker's results, or the error of its whole batch.
-    func finish(_ worker: Pool.Worker, of stage: Int, with outcome: Result<[Value], PipelineError>, at time: Int64) {
-        // A worker that breaks the protocol is disconnected, and other workers then run its batch.
-        guard let count = worker.batch?.requests.count else { return outbox.closings.append(worker.peer) }
+    func finish(
+        _ ticket: UInt64, on worker: ConnectedWorker, of stage: Int, with outcome: Result<[Value], PipelineError>,
+        at time: Int64
+    ) {
+        // A worker that breaks the protocol is disconnected, and other workers then run its batches.
+        guard let index = worker.indexOfBatch(with: ticket) else { return outbox.closings.append(worker.peer) }
+        let count = worker.batches[index].requests.count
         if case .success(let values) = outcome, values.count != count { return outbox.closings.append(worker.peer) }
-        guard let requests = pools[stage].free(worker, at: time)?.requests else {
-            return outbox.closings.append(worker.peer)
-        }
+        let requests = pools[stage].takeBatch(at: index, from: worker, at: time).requests
         switch outcome {
-        case .failure where count > 1: pools[stage].bisect(requests)
+        case .failure(let error) where count > 1:
+            for request in requests where request.stream != nil {
+                record(.failure(error), of: stage, for: request, at: time)
+            }
+            pools[stage].bisect(requests)
         case .failure(let error):
             worker.failuresInRow += 1
             record(.failure(error), of: stage, for: requests[0], at: time)
@@ -232,6 +282,7 @@ final class Route {
         guard !request.hasEnded else { return release(value) }
         switch value {
         case .failure(let error):
+            guard error.code != .badInput else { return end(request, with: value, at: time) }
             let text = "The stage \"\(graph.stages[stage].name)\" has failed: \(error.message)"
             return end(request, with: .failure(PipelineError(error.code, text)), at: time)
         case .lost: return restart(request, at: time)
@@ -254,9 +305,13 @@ final class Route {
     }
 
     /// Removes a worker that has died or hung, and sets aside the requests with which too many workers have done so.
-    func remove(_ worker: Pool.Worker, of stage: Int, at time: Int64) {
+    func remove(_ worker: ConnectedWorker, of stage: Int, at time: Int64) {
         workersByResultServer = workersByResultServer.filter { $0.value != worker.peer }
         for request in pools[stage].remove(worker, of: stage) {
+            guard request.stream == nil else {
+                end(request, with: .failure(.interrupted(by: "the death of its worker")), at: time)
+                continue
+            }
             let error = PipelineError(
                 .setAside,
                 """
@@ -264,6 +319,48 @@ final class Route {
                 died or hung while they ran it. Look for the cause in their output, and do not send the request again.
                 """)
             end(request, with: .failure(error), at: time)
+        }
+    }
+
+    // MARK: - Streams
+
+    /// Passes a piece of the last stage on to its caller.
+    func pass(_ piece: Value, for ticket: UInt64, from worker: ConnectedWorker, isLast: Bool, at time: Int64) {
+        guard let index = worker.indexOfBatch(with: ticket) else { return outbox.closings.append(worker.peer) }
+        let request = worker.batches[index][ticket]
+        worker.batches[index].lastProgress = time
+        if isLast { worker.batches[index].knownEnds.insert(ticket) }
+        guard !isLast, piece.isPresent, !request.hasEnded else {
+            return record(piece, of: pools.count - 1, for: request, at: time)
+        }
+        var stream = request.stream ?? Request.Stream(worker: worker.peer, ticket: ticket)
+        stream.unconsumed += 1
+        guard stream.unconsumed <= Self.unconsumedPiecesMax else {
+            return end(
+                request, with: .failure(.interrupted(by: "a worker that does not wait for its caller")), at: time)
+        }
+        request.stream = stream
+        request.deadline = time.deadline(after: request.timeout)
+        outbox.send(.piece(request.number, isLast: false), [piece], to: request.caller)
+    }
+
+    func noteConsumed(_ number: UInt64, by caller: Peer, at time: Int64) {
+        guard let request = requests[caller]?[number], let stream = request.stream, stream.unconsumed > 0 else {
+            return
+        }
+        request.stream?.unconsumed -= 1
+        request.deadline = time.deadline(after: request.timeout)
+        outbox.send(.consumed(stream.ticket), to: stream.worker)
+    }
+
+    private func tellWorkersOfWithdrawals() {
+        for worker in pools.flatMap(\.workers.values) {
+            for (index, batch) in worker.batches.enumerated() {
+                for ticket in batch.tickets where batch[ticket].hasEnded && !batch.knownEnds.contains(ticket) {
+                    worker.batches[index].knownEnds.insert(ticket)
+                    outbox.send(.cancel(ticket), to: worker.peer)
+                }
+            }
         }
     }
 
@@ -283,16 +380,20 @@ final class Route {
     /// Ends the requests that are late, and gives batches to free workers.
     func advance(to time: Int64) {
         if earliestDeadline <= time { endLateRequests(at: time) }
+        if exchange(&hasWithdrawals, with: false) { tellWorkersOfWithdrawals() }
         // The later stages come first, because their requests are older.
         for (stage, pool) in pools.enumerated().reversed() {
-            while let worker = pool.assign(eligible, at: time), let batch = worker.batch {
+            while let worker = pool.assign(eligible, at: time), let batch = worker.batches.last {
                 var values: [Value] = []
                 for request in batch.requests {
                     for input in pool.inputs { values.append(request.values[input] ?? .lost) }
                 }
                 // The last result goes to the caller, and a request that has lost a kept value must not lose another.
                 let mayKeep = stage < pools.count - 1 && batch.requests.allSatisfy { $0.restarts == 0 }
-                outbox.send(.batch(isSuspect: batch.isSuspect, mayKeep: mayKeep), values, to: worker.peer)
+                let plain = batch.requests.indices.filter {
+                    stage == pools.count - 1 && batch.requests[$0].demand.wantsPlainResults
+                }.map { UInt64($0) }
+                outbox.send(.batch(isSuspect: batch.isSuspect, mayKeep: mayKeep, plain: plain), values, to: worker.peer)
             }
         }
     }

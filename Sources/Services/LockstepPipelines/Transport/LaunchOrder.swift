@@ -11,3 +11,11 @@ package struct LaunchOrder: Sendable, Hashable, Codable {
     /// The processes that the launcher is to kill, because they are not needed or hang.
     package let dismissed: [Int32]
 }
+
+/// The dispatcher's wishes for a launcher.
+@Wire
+package struct LaunchOrders: Sendable, Hashable, Codable {
+    var stages: [LaunchOrder]
+    /// True if every stage of the launcher's version has had a worker, so that the version can replace an older version.
+    let isReady: Bool
+}

@@ -18,12 +18,12 @@ extension Packet {
         case .answers(let requests):
             kind = .answers
             numbers = requests
-        case .batch(isSuspect: false, let mayKeep):
+        case .batch(isSuspect: false, let mayKeep, let plain):
             kind = .batch
-            numbers = [mayKeep ? 1 : 0]
-        case .results:
+            numbers = [mayKeep ? 1 : 0] + plain
+        case .results(let ticket):
             kind = .results
-            numbers = []
+            numbers = [ticket]
         default: return nil
         }
         var size = 2 + 8 * (1 + numbers.count + values.count)
@@ -62,8 +62,8 @@ extension Packet {
             switch (Kind(rawValue: form[1]), numbers.count) {
             case (.submit, 2): .submit(numbers[0], Int64(bitPattern: numbers[1]))
             case (.answers, _): .answers(numbers)
-            case (.batch, 1): .batch(isSuspect: false, mayKeep: numbers[0] == 1)
-            case (.results, 0): .results
+            case (.batch, 1...): .batch(isSuspect: false, mayKeep: numbers[0] == 1, plain: Array(numbers[1...]))
+            case (.results, 1): .results(numbers[0])
             default: throw PipelineError.misplaced
             }
         self.init(message, values)

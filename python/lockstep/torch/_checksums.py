@@ -9,8 +9,9 @@ import zlib
 from collections.abc import Iterable
 from typing import Any
 
-import torch
 from torch import Tensor
+
+from ._tensors import bytes_of
 
 # Every weight is compared within this number of steps.
 _WINDOWS = 16
@@ -27,7 +28,7 @@ def of_window(tensors: Iterable[Tensor], step: int) -> int:
             size = max(math.ceil(count / _WINDOWS), _WINDOW_ELEMENTS_MIN)
             start = step % math.ceil(count / size) * size
             flat = flat[start : start + size]
-        checksum = zlib.crc32(_bytes(flat), checksum)
+        checksum = zlib.crc32(bytes_of(flat).numpy(), checksum)
     return checksum
 
 
@@ -42,8 +43,8 @@ def of_state(state: Any, ancestors: tuple[int, ...] = ()) -> int:
     elif isinstance(state, bytes | bytearray):
         summary = zlib.crc32(state)
     elif isinstance(state, Tensor):
-        dense = state.dequantize() if state.is_quantized else state.detach().to_dense().resolve_conj().resolve_neg()
-        summary = (state.dtype, state.shape, zlib.crc32(_bytes(dense)))
+        dense = state.dequantize() if state.is_quantized else state.detach().to_dense()
+        summary = (state.dtype, state.shape, zlib.crc32(bytes_of(dense).numpy()))
     elif isinstance(state, list | tuple):
         summary = [of_state(each, ancestors) for each in state]
     elif isinstance(state, dict | set | frozenset):
@@ -63,7 +64,3 @@ def _contents(value: Any) -> Any:
     if isinstance(parts, str):
         return parts
     return [*parts[:3], *(list(items or ()) for items in parts[3:5])]
-
-
-def _bytes(tensor: Tensor) -> Any:
-    return tensor.contiguous().as_strided((tensor.numel(),), (1,)).view(torch.uint8).numpy()

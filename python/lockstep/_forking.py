@@ -11,26 +11,35 @@ import signal
 import stat
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import TextIO
 
-from ..errors import LockstepError
+from .errors import LockstepError
 
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _prctl = ctypes.CDLL(None).prctl
 
 
-def say(text: str) -> None:
+def say(text: str, file: TextIO | None = None) -> None:
     """Writes one line, which the lines of other processes cannot split."""
     # A closed output must not end the service, and leaves no place to report that.
     with contextlib.suppress(OSError):
-        sys.stderr.write(text + "\n")
-        sys.stderr.flush()
+        print(text + "\n", end="", file=file or sys.stderr, flush=True)
 
 
 def report(error: BaseException) -> None:
     say(f"Error: {error}" if isinstance(error, LockstepError) else "".join(traceback.format_exception(error)).rstrip())
+
+
+def end_with_parent() -> None:
+    _prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+
+
+def set_name(name: str) -> None:
+    _prctl(_PR_SET_NAME, name.encode())
 
 
 def start(name: str, body: Callable[[], int | None]) -> int:
@@ -41,12 +50,13 @@ def start(name: str, body: Callable[[], int | None]) -> int:
         return process
     code = 1
     try:
-        _prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
-        _prctl(_PR_SET_NAME, name.encode())
+        end_with_parent()
+        set_name(name)
         os.setpgid(0, 0)
         # A service manager signals all processes. The command ends them in order, after the last answer.
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, lambda *_: None)
+        signal.signal(signal.SIGUSR1, signal.SIG_DFL)
         if os.getppid() == parent:
             code = body() or 0
     except BaseException as error:
@@ -66,7 +76,7 @@ def ended(processes: list[int]) -> Iterator[tuple[int, int]]:
     for process in processes:
         found, status = os.waitpid(process, os.WNOHANG)
         if found:
-            _end_group(process)
+            end_group(process)
             yield process, os.waitstatus_to_exitcode(status)
 
 
@@ -78,10 +88,22 @@ def end(process: int) -> None:
     """Kills a child that has not been waited for, and the processes that it has started."""
     os.kill(process, signal.SIGKILL)
     os.waitpid(process, 0)
-    _end_group(process)
+    end_group(process)
 
 
-def _end_group(process: int) -> None:
+def stop(processes: list[int], seconds: float, gives_up: Callable[[], bool] = lambda: False) -> None:
+    """Sends SIGUSR1 to some children, and kills those that have not ended in time."""
+    for process in processes:
+        os.kill(process, signal.SIGUSR1)
+    deadline = time.monotonic() + seconds
+    while processes and time.monotonic() < deadline and not gives_up():
+        time.sleep(0.02)
+        processes = [process for process in processes if not list(ended([process]))]
+    for process in processes:
+        end(process)
+
+
+def end_group(process: int) -> None:
     # The group is empty already, or has only processes of another user, which this process cannot end.
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process, signal.SIGKILL)
@@ -125,24 +147,26 @@ def obstacle(known: dict[int, str]) -> str | None:
     return None
 
 
-def separate_from_parent() -> None:
-    """Gives a fork its own positions in the files that it reads, and its own random numbers."""
+def reopen_files() -> None:
+    """Gives a fork its own positions in the files that it reads."""
     for number in descriptors():
         if number > 2 and _is_read_only_file(number):
             own = os.open(f"/proc/self/fd/{number}", os.O_RDONLY)
             os.lseek(own, os.lseek(number, 0, os.SEEK_CUR), os.SEEK_SET)
             os.dup2(own, number, inheritable=os.get_inheritable(number))
             os.close(own)
+
+
+def separate_from_parent() -> None:
+    """Gives a fork its own positions in the files that it reads, and its own random numbers."""
+    reopen_files()
     # Python's own generator sees to this by itself.
     for name in ("numpy.random", "torch"):
         if module := sys.modules.get(name):
             module.seed()
 
 
-def _restore_signals() -> None:
+def restore_signals() -> None:
+    """Undoes the handlers of `start`, for the processes that the user's code forks."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-
-
-# The processes that a stage starts must not inherit the handlers of `start`.
-os.register_at_fork(after_in_child=_restore_signals)

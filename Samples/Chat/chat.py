@@ -1,0 +1,72 @@
+"""A language model behind OpenAI's interface for chat completions: `lockstep serve chat.py`."""
+
+import time
+import uuid
+
+import lockstep
+import torch
+from transformers import AutoModelForCausalLM, AutoTokenizer
+
+MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
+CONTEXT_TOKENS = 2048
+
+
+@lockstep.stage(workers=(1, 2), concurrency=4)
+class Complete:
+    def __init__(self):
+        self.tokenizer = AutoTokenizer.from_pretrained(MODEL)
+        self.model = AutoModelForCausalLM.from_pretrained(MODEL, dtype=torch.float32)
+
+    def __call__(self, *inputs):
+        return [self.answer(*request) for request in zip(*inputs, strict=True)]
+
+    def answer(self, model, messages, max_tokens, temperature, stream):
+        if model != MODEL:
+            raise lockstep.BadInput(f'This server has only the model "{MODEL}".')
+        if not messages or not all({"role", "content"} <= each.keys() for each in messages):
+            raise lockstep.BadInput("Send at least one message, each with a role and a content.")
+        prompt = self.tokenizer.apply_chat_template(messages, add_generation_prompt=True)["input_ids"]
+        if not (0 < max_tokens <= CONTEXT_TOKENS - len(prompt) and 0 <= temperature <= 2):
+            raise lockstep.BadInput(
+                f"The messages and max_tokens must fit into {CONTEXT_TOKENS} tokens, and the temperature must be 0 to 2."
+            )
+        head = {"id": f"chatcmpl-{uuid.uuid4().hex}", "created": int(time.time()), "model": MODEL}
+        pieces = self.generate(prompt, max_tokens, temperature)
+
+        def completion(kind, field, text, reason):
+            return {
+                **head,
+                "object": kind,
+                "choices": [{"index": 0, field: {"role": "assistant", "content": text}, "finish_reason": reason}],
+            }
+
+        if stream:
+            return (completion("chat.completion.chunk", "delta", *piece) for piece in pieces)
+        texts, reasons = zip(*pieces, strict=True)
+        return completion("chat.completion", "message", "".join(texts), reasons[-1])
+
+    @torch.no_grad()
+    def generate(self, tokens, max_tokens, temperature):
+        """Yields pieces of text, each with the reason for the end if it is the last piece."""
+        cache = None
+        unsent = []
+        for _ in range(max_tokens):
+            output = self.model(torch.tensor([tokens]), past_key_values=cache, logits_to_keep=1)
+            cache = output.past_key_values
+            logits = output.logits[0, -1]
+            tokens = [int(torch.multinomial(torch.softmax(logits / temperature, 0), 1) if temperature > 1e-5 else logits.argmax())]
+            if tokens == [self.tokenizer.eos_token_id]:
+                yield self.tokenizer.decode(unsent), "stop"
+                return
+            unsent += tokens
+            # A character can take several tokens.
+            if not (text := self.tokenizer.decode(unsent)).endswith("\N{REPLACEMENT CHARACTER}"):
+                yield text, None
+                unsent = []
+        yield self.tokenizer.decode(unsent), "length"
+
+
+@lockstep.pipeline(path="/v1/chat/completions")
+def chat(model: str, messages: list[dict[str, str]], max_tokens: int = 256, temperature: float = 0.7, stream: bool = False):
+    """Answers the last message of a conversation."""
+    return Complete(model, messages, max_tokens, temperature, stream)

@@ -1,0 +1,117 @@
+"""Runs the programs in `training` under `lockstep run`."""
+
+import re
+import sys
+import textwrap
+from pathlib import Path
+
+import pytest
+from conftest import COMMAND
+
+torch = pytest.importorskip("torch")
+PROGRAMS = Path(__file__).with_name("training")
+
+
+@pytest.fixture
+def run(processes, tmp_path, monkeypatch):
+    """Returns a function that runs a program in a new folder, and returns its exit code. Without ranks there is no launcher."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(program, *arguments, ranks=3, **variables):
+        launcher = [*COMMAND, "run", f"-n{ranks}"] if ranks else [sys.executable]
+        process = processes.start([*launcher, PROGRAMS / program, *arguments], **variables)
+        process.stdout.read()
+        return process.wait()
+
+    return run
+
+
+def write(source):
+    Path("program.py").write_text(textwrap.dedent(source))
+    return Path("program.py").absolute()
+
+
+def common_report(capfd):
+    """Returns the report of three ranks that have each died once, and have ended with the same bits."""
+    assert sorted(re.findall(r"Rank (\d) (\w+) .*starts again", capfd.readouterr().err)) == [(rank, "was") for rank in "012"]
+    first, *others = (torch.load(f"rank-{rank}.pt") for rank in range(3))
+    torch.testing.assert_close(others, [first, first], rtol=0, atol=0)
+    return first
+
+
+def test_each_epoch_uses_each_sample_once_and_the_groups_work_again_when_all_ranks_are_back(run, capfd):
+    assert run("loop.py") == 0
+    torch.testing.assert_close(common_report(capfd)["weights"]["weight"], torch.full((1, 31), 2.0))
+    assert Path("checkpoint/.metadata").exists()
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize(("model", "loss"), [("tiny", "by batch"), ("distilbert/distilgpt2", "by token")])
+def test_trainer_outlives_deaths_in_a_checkpoint_an_evaluation_and_a_step_and_matches_one_process(run, capfd, model, loss):
+    assert run("with_trainer.py", model, loss) == run("with_trainer.py", model, loss, ranks=0) == 0
+    torch.testing.assert_close(common_report(capfd), torch.load("reference.pt"), rtol=1e-3, atol=1e-5)
+    assert all(Path(f"ranks/checkpoint-{step}/trainer_state.json").exists() for step in (1, 8))
+
+
+@pytest.mark.parametrize("optimization", ["automatic", "manual"])
+def test_lightning_outlives_the_death_of_each_rank(run, capfd, optimization):
+    assert run("with_lightning.py", optimization) == 0
+    report = common_report(capfd)
+    assert len(list(Path("ranks").glob("lightning_logs/version_0/checkpoints/*.ckpt"))) == 3
+    if optimization == "automatic":
+        assert run("with_lightning.py", optimization, ranks=0) == 0
+        torch.testing.assert_close(report, torch.load("reference.pt"))
+
+
+def test_frameworks_find_the_backend_by_its_name_and_get_the_results_of_gloo_in_debug_mode(run):
+    for backend in ("gloo", "lockstep"):
+        assert run("with_fixed_ranks.py", backend, ranks=2, TORCH_DISTRIBUTED_DEBUG="DETAIL") == 0
+    torch.testing.assert_close(*([torch.load(f"{backend}-{rank}.pt") for rank in range(2)] for backend in ("gloo", "lockstep")))
+
+
+def test_ranks_with_other_data_or_options_are_refused_alone(run, capfd):
+    source = """
+        import os, lockstep.torch, torch
+        torch.distributed.init_process_group("lockstep")
+        rank = int(os.environ["RANK"])
+        network = torch.nn.Linear(1, 1)
+        optimizer = torch.optim.SGD(network.parameters(), momentum=0.5 if rank == 3 else 0.9)
+        sampler = lockstep.torch.ElasticSampler(torch.utils.data.DataLoader(torch.ones(9, 1) + (rank == 0)))
+        model = lockstep.torch.ElasticDDP(network, optimizer, sampler=sampler)
+        for _ in model.steps(2):
+            for batch in model.batches():
+                model(batch).backward()
+        assert model.contributors == (1, 2) and network.bias.grad == 2
+        """
+    assert run(write(source), ranks=4) == 0
+    output = capfd.readouterr().err
+    assert "Rank 0 differs in its samples" in output and "Rank 3 differs in its optimizer's options" in output
+    assert "starts again" not in output
+
+
+@pytest.mark.parametrize(("place", "code"), [("before", 1), ("last step", 0), ("after", 1), ("all", 1)])
+def test_the_command_ends_and_says_whether_the_job_has_finished(run, place, code):
+    source = """
+        import os, sys, lockstep.torch, torch
+        def die(place):
+            if sys.argv[1] == place and (os.environ["RANK"] == "0" or place == "all"):
+                os.kill(os.getpid(), 9)
+        die("before")
+        torch.distributed.init_process_group("lockstep")
+        network = torch.nn.Linear(1, 1)
+        for _ in lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters())).steps(1):
+            die("last step")
+            die("all")
+        die("after")
+        """
+    assert run(write(source), place, ranks=2) == code
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize(
+    ("heading", "result"), [("Trainer", "tuned/model.safetensors"), ("Lightning", "final.ckpt"), ("your own loop", "checkpoint.pt")]
+)
+def test_the_programs_of_the_article(run, heading, result):
+    article = (Path(__file__).parents[3] / "docs/python/pytorch.md").read_text()
+    assert run(write(re.search(rf"## Use {heading}\n.*?```python\n(.*?)```", article, re.S)[1]), ranks=2) == 0
+    assert Path(result).exists()

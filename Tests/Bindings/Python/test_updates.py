@@ -1,0 +1,153 @@
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import signal
+import threading
+
+import lockstep
+import pytest
+from served import Served, eventually
+
+APP = """
+import lockstep, time
+WORDS = {words!r}
+
+@lockstep.stage(workers=(1, 2))
+def encode(words):
+    return [WORDS.index(word) for word in words]
+
+@lockstep.stage(workers=(1, 2), shares_memory={shares_memory})
+class Decode:
+    def __init__(self):
+        {loading}
+
+    def __call__(self, numbers):
+        time.sleep(0.005)
+        return [(WORDS[number], WORDS[0]) for number in numbers]
+
+@lockstep.pipeline
+def app(word: str{parameters}):
+    return Decode(encode(word))
+"""
+
+
+def source(first, loading="pass", parameters="", shares_memory=None):
+    """Each version has the word "yes" at another place, and answers with its first word."""
+    return APP.format(words=[first] * len(first) + ["yes"], loading=loading, parameters=parameters, shares_memory=shares_memory)
+
+
+@contextlib.contextmanager
+def load(*hosts):
+    """Sends requests on kept and on new connections, and yields the versions that have answered. No request may fail."""
+    versions = []
+    has_ended = threading.Event()
+
+    def ask(host, keeps_connection):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", host.port, timeout=60)) as connection:
+            while not has_ended.is_set():
+                connection.request("POST", "/", '{"word": "yes"}', {"Content-Type": "application/json"})
+                word, version = answer = json.load(connection.getresponse())
+                assert word == "yes", answer
+                versions.append(version)
+                if not keeps_connection:
+                    connection.close()
+
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        callers = [pool.submit(ask, host, keeps) for host in hosts for keeps in (True, True, False)]
+        try:
+            yield versions
+        finally:
+            has_ended.set()
+        for caller in callers:
+            caller.result()
+
+
+def test_new_code_and_new_parameters_take_over_under_load(processes, tmp_path):
+    served = Served(processes, tmp_path, source("a"))
+    with load(served) as versions:
+        for first, parameters in [("bb", ""), ("ccc", ", more: int = 1"), ("a", ""), ("a", "")]:
+            served.reload(source(first, parameters=parameters))
+            served.wait_for_update()
+            assert versions[-1] == first
+
+
+@pytest.mark.parametrize("shares_memory", [None, False])
+def test_the_old_version_stays_and_keeps_its_code_if_the_new_version_cannot_be_loaded(processes, tmp_path, capfd, shares_memory):
+    # With a thread, each new worker has to import the file.
+    thread = "import threading; threading.Thread(target=time.sleep, args=[999], daemon=True).start()"
+    served = Served(processes, tmp_path, source("a") + ("" if shares_memory is None else thread))
+    with load(served) as versions:
+        for loading in ["(", "open('missing.model')", "import os; os.abort()"]:
+            served.reload(source("bb", loading, shares_memory=shares_memory))
+            eventually(lambda: "the former version stays" in capfd.readouterr().err)
+        for worker in served.processes("w:"):
+            os.kill(worker, signal.SIGKILL)
+        assert served.post({"word": "yes"}) == (200, ["yes", "a"])
+    assert set(versions) == {"a"}
+
+
+def test_a_further_host_takes_over_and_hands_back_when_it_ends(processes, tmp_path):
+    old = Served(processes, tmp_path / "old", source("a"))
+    with load(old) as versions:
+        new = Served(processes, tmp_path / "new", source("bb"), "--client", LOCKSTEP_CLUSTER=old.cluster)
+        eventually(lambda: versions[-10:] == ["bb"] * 10)
+        new.process.terminate()
+        eventually(lambda: versions[-10:] == ["a"] * 10)
+
+
+def test_hosts_with_different_stages_switch_when_the_last_has_the_new_code(processes, tmp_path):
+    first = Served(processes, tmp_path / "1", source("a"), "--stages=encode")
+    second = Served(processes, tmp_path / "2", source("a"), "--stages=Decode", "--client", LOCKSTEP_CLUSTER=first.cluster)
+    with load(first, second) as versions:
+        first.reload(source("bb"))
+        eventually(lambda: len(first.processes("w:")) == 4 and versions)
+        assert set(versions) == {"a"}
+        second.reload(source("bb"))
+        first.wait_for_update()
+        second.wait_for_update()
+        assert versions[-1] == "bb"
+
+
+def test_a_worker_imports_the_modules_and_loads_the_files_of_its_own_version(processes, tmp_path):
+    text = f"""
+        import lockstep
+
+        @lockstep.stage(workers=1, shares_memory=False)
+        class LookUp:
+            def __init__(self):
+                self.model = open("{tmp_path}/model").read()
+
+            def __call__(self, numbers):
+                from language import tables
+                return [tables.WORD + self.model]
+
+        app = lockstep.pipeline(name="app", files=["{tmp_path}/model"])(lambda number: LookUp(number))
+        """
+    (tmp_path / "language").mkdir()
+    (tmp_path / "language/tables.py").write_text("from .words import WORD")
+    (tmp_path / "language/words.py").write_text("WORD = 'old'")
+    (tmp_path / "model").write_text("1")
+    served = Served(processes, tmp_path, text)
+    (tmp_path / "language/words.py").write_text("WORD = 'new'")
+    assert served.post({"number": 0}) == (200, "old1")
+    (tmp_path / "model").write_text("2")
+    os.kill(*served.processes("w:"), signal.SIGKILL)
+    eventually(lambda: not served.is_healthy())
+    served.reload(text)
+    served.wait_for_update()
+    assert served.post({"number": 0}) == (200, "new2")
+
+
+def test_a_caller_with_the_old_order_of_parameters_is_refused(processes, tmp_path):
+    text = "import lockstep\nfirst = lockstep.stage(name='s')(lambda x: x)\napp = lockstep.pipeline(name='app')(lambda a, b: first(a))"
+    served = Served(processes, tmp_path, text)
+    exec(text, module := {})
+    with lockstep.connect(served.cluster) as client:
+        remote = client.pipeline(module["app"])
+        assert remote(a=1, b=2) == 1
+        served.reload(text.replace("a, b", "b, a"))
+        served.wait_for_update()
+        with pytest.raises((lockstep.Mismatch, lockstep.TimedOut)):
+            remote.within(2)(a=1, b=2)

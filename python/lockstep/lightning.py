@@ -1,0 +1,349 @@
+"""A strategy of Lightning for ranks that may die. Pass it to the trainer, and start the program with `lockstep run`:
+
+    trainer = lightning.Trainer(strategy=lockstep.lightning.ElasticStrategy())
+
+The ranks divide the batches of the training. Each rank validates on all data, and the oldest rank writes the logs and files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import inspect
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Self
+
+import torch
+from lightning.fabric.utilities.data import sized_len
+from lightning.pytorch.callbacks import ModelCheckpoint
+from lightning.pytorch.loops.loop import _Loop
+from lightning.pytorch.plugins.environments import LightningEnvironment
+from lightning.pytorch.strategies import ParallelStrategy
+from lightning.pytorch.utilities import rank_zero_only
+from lightning_utilities.core import rank_zero
+from torch import Tensor
+from torchmetrics import Metric
+
+from .launching import progress
+from .torch import _ranks
+from .torch._gradients import Gradients
+from .torch._job import Job
+from .torch._replica import Replica
+from .torch._sampler import Batch, ElasticSampler, checksum_of
+
+__all__ = ["ElasticStrategy"]
+
+# The options of the trainer that must be equal on all ranks.
+_COMPARED_OPTIONS = (
+    *("max_epochs", "max_steps", "num_training_batches", "val_check_interval", "check_val_every_n_epoch", "limit_val_batches"),
+    *("accumulate_grad_batches", "gradient_clip_val", "gradient_clip_algorithm", "precision"),
+)
+_REDUCTIONS: dict[str, Callable[[Tensor], Tensor]] = {
+    "sum": lambda values: values.sum(0),
+    "mean": lambda values: values.sum(0) / len(values),
+    "avg": lambda values: values.sum(0) / len(values),
+    "min": lambda values: values.amin(0),
+    "max": lambda values: values.amax(0),
+    "product": lambda values: values.prod(0),
+}
+
+
+def _loops(loop: Any) -> Iterator[Any]:
+    yield loop
+    for each in vars(loop).values():
+        if isinstance(each, _Loop):
+            yield from _loops(each)
+
+
+class _Counters:
+    """The progress of a trainer, and the state of its schedulers and its callbacks."""
+
+    # The attributes by which the ranks decide whether and where they save a checkpoint, and which its own state lacks.
+    _OF_CHECKPOINTS = ("dirpath", "_last_global_step_saved", "_last_checkpoint_saved")
+    _OF_LOOPS = ("_restarting", "_loaded_from_state_dict", "_resuming_from_checkpoint", "_restart_stage")
+
+    def __init__(self, trainer: Any) -> None:
+        self._trainer = trainer
+
+    def _attributes(self) -> list[tuple[Any, str]]:
+        trainer = self._trainer
+        checkpoints = [each for each in trainer.callbacks if isinstance(each, ModelCheckpoint)]
+        is_manual = not trainer.lightning_module.automatic_optimization
+        return [
+            (trainer, "accumulate_grad_batches"),
+            (trainer, "should_stop"),
+            (trainer._logger_connector, "_callback_metrics"),
+            (trainer.fit_loop._data_fetcher, "fetched"),
+            (trainer.fit_loop, "_last_train_dl_reload_epoch"),
+            *((each, name) for each in checkpoints for name in self._OF_CHECKPOINTS),
+            *((each, name) for each in _loops(trainer.fit_loop) for name in self._OF_LOOPS if hasattr(each, name)),
+            *((each, "grad") for each in trainer.lightning_module.parameters() if is_manual),
+        ]
+
+    def _objects(self) -> list[Any]:
+        trainer = self._trainer
+        return [*(each.scheduler for each in trainer.lr_scheduler_configs), *trainer.callbacks]
+
+    def state_dict(self) -> tuple[Any, ...]:
+        attributes = [getattr(each, name) for each, name in self._attributes()]
+        return self._trainer.fit_loop.state_dict(), attributes, [each.state_dict() for each in self._objects()]
+
+    def load_state_dict(self, state: tuple[Any, ...]) -> None:
+        loop, attributes, objects = state
+        self._trainer.fit_loop.load_state_dict(loop)
+        for (each, name), value in zip(self._attributes(), attributes, strict=True):
+            setattr(each, name, value)
+        for each, saved in zip(self._objects(), objects, strict=True):
+            if saved:
+                each.load_state_dict(saved)
+
+
+class _Rounds:
+    """Stands for the loader in Lightning's loop. It takes its position from the trainer, whose counters jump on a restarted rank."""
+
+    def __init__(self, sampler: ElasticSampler, strategy: ElasticStrategy) -> None:
+        self._sampler = sampler
+        self._strategy = strategy
+        self.dataset = sampler._loader.dataset
+        self.batch_size = sampler._loader.batch_size
+
+    def __len__(self) -> int:
+        return len(self._sampler)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:
+        return self._strategy._begin_round(self._sampler)
+
+
+class ElasticStrategy(ParallelStrategy):
+    """Data-parallel training that goes on when a rank dies, and takes the rank back when it is restarted.
+
+    With automatic optimization, a step has the same batches whichever ranks live. With manual optimization, each backward pass averages
+    over the live ranks. `global_rank` is 0 on the oldest live rank.
+
+    Args:
+        seed: The seed of the order of the training data.
+        timeout: The longest wait for a rank that is alive.
+    """
+
+    strategy_name = "lockstep"
+    # Lightning would otherwise give each rank a fixed part of the data.
+    is_distributed = False
+    _fitting: ElasticStrategy | None = None
+
+    def __init__(self, *, seed: int = 0, timeout: datetime.timedelta = datetime.timedelta(minutes=30)) -> None:
+        super().__init__(cluster_environment=LightningEnvironment())
+        self.num_nodes = 1
+        self._seed = seed
+        self._job = Job.of_framework(timeout.total_seconds())
+        self._replica: Replica | None = None
+        # The batches since the last step of the optimizer, and the number of their first round.
+        self._batches: list[Batch] = []
+        self._first_round = 0
+        # True while this rank runs another rank's batch only to make the same calls, in the last round of an epoch.
+        self._is_padding = False
+        self._is_in_training_step = False
+        self._is_standing_in = False
+        self.set_world_ranks()
+
+    @property
+    def _trainer(self) -> Any:
+        return self.lightning_module.trainer
+
+    @property
+    def root_device(self) -> torch.device:
+        return torch.device("cpu")
+
+    @property
+    def global_rank(self) -> int:
+        return self._job.position
+
+    local_rank = global_rank
+
+    @property
+    def world_size(self) -> int:
+        return self._job.size
+
+    def set_world_ranks(self) -> None:
+        rank_zero_only.rank = self.global_rank
+        rank_zero.rank_zero_only.rank = self.global_rank
+
+    def model_to_device(self) -> None:
+        self.model.to(self.root_device)
+
+    def setup_environment(self) -> None:
+        trainer = self._trainer
+        count = self.num_nodes * len(self.parallel_devices)
+        if count not in (1, self._job.size) or any(each.type != "cpu" for each in self.parallel_devices):
+            raise ValueError(f'Pass accelerator="cpu", and start the {count} ranks with `lockstep run --nproc-per-node {count}`.')
+        refused = {
+            "sync_batchnorm": self._layer_sync,
+            "a time as val_check_interval": trainer._val_check_time_interval,
+            "a training_step with dataloader_iter": "dataloader_iter" in inspect.signature(self.lightning_module.training_step).parameters,
+        }
+        for name in filter(refused.get, refused):
+            raise ValueError(f"`ElasticStrategy` cannot have {name}. Leave it out, or use DDPStrategy with a fixed number of ranks.")
+        super().setup_environment()
+        # Lightning's own method relies on fixed ranks and on a process group.
+        trainer._data_connector.prepare_data = self._prepare_data
+
+    def _prepare_data(self) -> None:
+        for each in filter(None, [self._trainer.datamodule, self.lightning_module]):
+            if each.prepare_data_per_node:
+                # The ranks take turns, so that only the first rank of a host finds work to do.
+                with self._job.turn_on_this_host():
+                    each.prepare_data()
+            elif not self._job.is_late:
+                _ranks.from_first(self._job, each.prepare_data)
+
+    def process_dataloader(self, dataloader: Any) -> Any:
+        if not self._trainer.training:
+            return dataloader
+        if sized_len(dataloader) is None:
+            raise ValueError("`ElasticStrategy` needs the number of training batches. Give the dataset a `__len__`.")
+        return _Rounds(ElasticSampler(dataloader, self._seed), self)
+
+    # The loop
+
+    def on_train_start(self) -> None:
+        if len(self._trainer.fit_loop._combined_loader.flattened) > 1:
+            raise ValueError("`ElasticStrategy` takes one training loader. Combine the datasets, as `StackDataset` does.")
+        self._replica = None
+        self._gradients = Gradients(self._job, self.lightning_module, shares_buffers=True)
+        ElasticStrategy._fitting = self
+        for metric in self.lightning_module.modules():
+            if isinstance(metric, Metric):
+                metric.distributed_available_fn = _divides_batches
+                metric.dist_sync_fn = _gather_for_metric
+
+    def on_train_end(self) -> None:
+        progress.report(progress.FINISHED)
+        self.barrier()
+
+    def teardown(self) -> None:
+        ElasticStrategy._fitting = None
+        super().teardown()
+
+    def _join(self, sampler: ElasticSampler) -> Replica:
+        trainer = self._trainer
+        options = {f"option {name}": getattr(trainer, name) for name in _COMPARED_OPTIONS}
+        options |= {f"hyperparameter {name}": each for name, each in self.lightning_module.hparams.items() if isinstance(each, int | float)}
+        options["callbacks"] = [each.state_key for each in trainer.callbacks]
+        replica = Replica(
+            self._job, self.lightning_module, self.optimizers, counters=_Counters(trainer), options=options | sampler._description()
+        )
+        replica.join()
+        return replica
+
+    def _begin_round(self, sampler: ElasticSampler) -> Any:
+        """Returns this rank's next batch. The first round after a step of the optimizer begins the next step."""
+        self._replica = self._replica or self._join(sampler)
+        trainer = self._trainer
+        number = trainer.fit_loop.epoch_loop.batch_progress.current.ready
+        if not (batches := sampler._round(trainer.current_epoch, number)):
+            raise StopIteration
+        if number % trainer.accumulate_grad_batches == 0:
+            self._replica.begin_step(trainer.global_step, checksum_of(batches))
+            self._batches = []
+            self._first_round = number
+        self.set_world_ranks()
+        self._batches += batches
+        self._is_padding = self._job.rank >= len(batches)
+        return batches[self._job.rank % len(batches)].load()
+
+    def training_step(self, *arguments: Any, **keywords: Any) -> Any:
+        self._is_in_training_step = True
+        try:
+            return super().training_step(*arguments, **keywords)
+        finally:
+            self._is_in_training_step = False
+
+    def backward(self, closure_loss: Tensor, *arguments: Any, **keywords: Any) -> Any:
+        counts = not self._is_padding or not self.lightning_module.automatic_optimization
+        return super().backward(closure_loss if counts else closure_loss * 0, *arguments, **keywords)
+
+    def post_backward(self, closure_loss: Tensor) -> None:
+        if not self.lightning_module.automatic_optimization:
+            self._gradients.average()
+
+    def optimizer_step(self, optimizer: Any, closure: Callable[[], Any], *arguments: Any, **keywords: Any) -> Any:
+        def with_all_batches() -> Any:
+            loss = closure()
+            size = self._job.size
+            rounds = len(range(0, len(self._batches), size))
+            for number in self._gradients.accumulate(len(self._batches), rounds / len(self._batches)):
+                if number % size != self._job.rank:
+                    self._stand_in(self._batches[number].load(), self._first_round + number // size)
+            self.set_world_ranks()
+            return loss
+
+        is_automatic = self.lightning_module.automatic_optimization
+        return super().optimizer_step(optimizer, with_all_batches if is_automatic else closure, *arguments, **keywords)
+
+    def _stand_in(self, batch: Any, batch_index: int) -> None:
+        """Adds the gradients of a dead rank's batch. The other ranks are not in `training_step`, so it must make no collective."""
+        module = self.lightning_module
+        with contextlib.ExitStack() as stack:
+            stack.callback(setattr, module, "_current_fx_name", module._current_fx_name)
+            stack.callback(setattr, self, "_is_standing_in", False)
+            # The values of the step are those on which all ranks have agreed.
+            for result in self._trainer._results.values():
+                stack.callback(setattr, result, "_forward_cache", result._forward_cache)
+            module._current_fx_name = "training_step"
+            self._is_standing_in = True
+            batch = self.batch_to_device(module._on_before_batch_transfer(self.precision_plugin.convert_input(batch)))
+            output = self.training_step(*self._trainer.fit_loop.epoch_loop._build_kwargs({}, batch, batch_index).values())
+            if output is not None:
+                loss = output["loss"] if isinstance(output, Mapping) else output
+                module.backward(loss / self._trainer.accumulate_grad_batches)
+
+    # Collectives
+
+    def _gather(self, value: Any) -> list[Any]:
+        return [value] if self._is_standing_in else list(_ranks.gather(self._job, value).values())
+
+    def _gather_tensors(self, tensor: Tensor) -> list[Tensor]:
+        """Returns a tensor of each rank that has data of its own. Outside the training, all ranks have the data of the first rank."""
+        values = self._gather((tensor.tolist(), tensor.shape))
+        return [tensor.new_tensor(elements).reshape(shape) for elements, shape in (values if self._trainer.training else values[:1])]
+
+    def barrier(self, name: str | None = None) -> None:
+        self._gather(None)
+        self.set_world_ranks()
+
+    def broadcast(self, obj: Any, src: int = 0) -> Any:
+        if src != 0:
+            raise ValueError(f"`ElasticStrategy` cannot broadcast from rank {src}, which may be dead. Broadcast from rank 0.")
+        return self._gather(obj)[0]
+
+    def reduce(self, tensor: Any, group: Any = None, reduce_op: Any = "mean") -> Any:
+        if not isinstance(tensor, Tensor):
+            return tensor
+        reduction = _REDUCTIONS[str(reduce_op or "sum").rpartition(".")[2].lower()]
+        return reduction(torch.stack(self._gather_tensors(tensor)))
+
+    def reduce_boolean_decision(self, decision: bool, all: bool = True) -> bool:
+        decisions = self._gather(bool(decision))
+        return False not in decisions if all else True in decisions
+
+    def all_gather(self, tensor: Tensor, group: Any = None, sync_grads: bool = False) -> Tensor:
+        if sync_grads or self._is_in_training_step:
+            raise ValueError("`ElasticStrategy` has no `all_gather` in `training_step`, because one rank may run two batches in turn.")
+        return torch.stack(self._gather_tensors(tensor))
+
+    def save_checkpoint(self, checkpoint: dict[str, Any], filepath: Any, storage_options: Any = None) -> None:
+        _ranks.from_first(self._job, lambda: self.checkpoint_io.save_checkpoint(checkpoint, filepath, storage_options=storage_options))
+
+
+# A metric keeps the following functions, and so must be able to pickle them.
+
+
+def _divides_batches() -> bool:
+    return ElasticStrategy._fitting is not None
+
+
+def _gather_for_metric(tensor: Tensor, group: Any = None) -> list[Tensor]:
+    assert ElasticStrategy._fitting
+    return ElasticStrategy._fitting._gather_tensors(tensor)

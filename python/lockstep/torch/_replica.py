@@ -1,0 +1,218 @@
+"""One rank's copy of the shared state of a training. `docs/internals/training.md` has the rules."""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+from collections.abc import Iterator, Sequence
+from typing import Any, NoReturn, Protocol, TypeVar
+
+import torch
+
+from .. import errors
+from ..launching import progress
+from . import _checksums, _ranks
+from ._job import Job
+from ._transfer import SourceLost, transfer
+
+T = TypeVar("T")
+
+
+class Stateful(Protocol):
+    """An object whose state a restarted rank needs, such as a scheduler of the learning rate."""
+
+    def state_dict(self) -> Any: ...
+
+    def load_state_dict(self, state: Any, /) -> Any: ...
+
+
+class _Role(enum.Enum):
+    """The part of a rank in a transfer of the state."""
+
+    FOUNDER = enum.auto()
+    HOLDER = enum.auto()
+    NEWCOMER = enum.auto()
+
+
+def _most_common(values: list[T]) -> T:
+    """Returns the value of the most ranks. In a tie, the older rank decides."""
+    return max(values, key=values.count)
+
+
+class Replica:
+    """Admits ranks, gives them the state, and compares the ranks."""
+
+    def __init__(
+        self,
+        job: Job,
+        module: torch.nn.Module,
+        optimizers: Sequence[torch.optim.Optimizer],
+        *,
+        counters: Stateful,
+        options: dict[str, Any],
+        shared: Sequence[Stateful] = (),
+        minimum_size: int = 1,
+        keeps_own_buffers: bool = False,
+    ) -> None:
+        """Describes this rank, and calls no other rank.
+
+        Args:
+            counters: The position in the training, which a rank takes from the others and which is not compared.
+            options: The values that must be equal on all ranks, by their names in an error.
+            shared: Further objects, which a newcomer takes from the others and which are compared.
+        """
+        if any(hasattr(each, "device_mesh") for each in module.parameters()) or any(hasattr(each, "process_group") for each in optimizers):
+            raise ValueError("The model or its optimizer is sharded, so a dead rank's part would be lost. Use the plain backend instead.")
+        self._job = job
+        self._module = module
+        self._optimizers = optimizers
+        self._counters = counters
+        self._shared = shared
+        self._minimum_size = minimum_size
+        self._keeps_own_buffers = keeps_own_buffers
+        self._steps_begun = 0
+        self._has_joined_in_step = False
+        job.training_count += 1
+        self._description: dict[str, Any] = {"number of trainings": job.training_count}
+        for name, each in [*module.named_parameters(), *module.named_buffers()]:
+            self._description[f'tensor "{name}"'] = f"{each.dtype} {list(each.shape)}{'' if each.requires_grad else ' without gradients'}"
+        self._description["order of parameters"] = _checksums.of_state([name for name, _ in module.named_parameters()])
+        self._description["shared objects"] = [type(each).__name__ for each in [*optimizers, *shared]]
+        self._description["optimizer's options"] = [
+            {key: value for key, value in each.defaults.items() if value is not False and isinstance(value, int | float | str | tuple)}
+            for each in optimizers
+        ]
+        self._description |= options
+
+    def join(self) -> None:
+        """Joins the other ranks, and takes their state. A restarted rank waits until they begin a step."""
+        team = self._job.live_team or self._job.join_live_ranks(self._minimum_size)
+        with self._leaving_on_error():
+            self._has_joined_in_step = team.is_newcomer
+            if team.is_newcomer:
+                team.synchronize(bytes)
+                self._share_state(_Role.NEWCOMER)
+            else:
+                self._share_state(_Role.FOUNDER)
+                self._compare_shared("at the start")
+        progress.report(progress.TRAINING)
+
+    def begin_step(self, step: int, batches: int | None = None) -> None:
+        """Admits the ranks that wait, and compares all ranks. `batches` is a checksum of the step's batches."""
+        with self._leaving_on_error():
+            has_newcomers = self._has_joined_in_step or self._admit()
+            self._has_joined_in_step = False
+            rates = [group.get("lr") for each in self._optimizers for group in each.param_groups]
+            own = {
+                "step": step,
+                "batches": batches,
+                "learning rates": [rate if rate is None else repr(float(rate)) for rate in rates],
+                "weights": _checksums.of_window(self._module.parameters(), self._steps_begun),
+            }
+            self._require(own, _most_common(list(_ranks.gather(self._job, own).values())), f"At step {step}, rank")
+            self._steps_begun += 1
+            # The shared objects may be large, so they are compared at the steps 1, 2, 4, 8 and so on.
+            if has_newcomers or self._steps_begun.bit_count() == 1:
+                self._compare_shared(f"at step {step}")
+
+    @contextlib.contextmanager
+    def _leaving_on_error(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            if self._job.live_team:
+                self._job.live_team.leave()
+            raise
+
+    def _admit(self) -> bool:
+        has_newcomers = False
+
+        def note_newcomers() -> bytes:
+            nonlocal has_newcomers
+            has_newcomers = True
+            return b""
+
+        assert self._job.live_team
+        self._job.live_team.synchronize(note_newcomers)
+        if has_newcomers:
+            self._share_state(_Role.HOLDER)
+        return has_newcomers
+
+    def _share_state(self, role: _Role) -> None:
+        job = self._job
+        assert job.live_team
+        while True:
+            reports = _ranks.gather(job, (role, self._description, job.is_late, job.generation))
+            candidates = {rank: description for rank, (its_role, description, *_) in reports.items() if its_role != _Role.NEWCOMER}
+            if not candidates:
+                raise errors.ParticipantLost("participantLost", "All ranks with the state have died. Restart the job from a checkpoint.")
+            expected = _most_common(list(candidates.values()))
+            self._require(self._description, expected, "Rank")
+            source = next(rank for rank, description in candidates.items() if description == expected)
+            accepted = {rank: its_role for rank, (its_role, description, *_) in reports.items() if description == expected}
+            targets = [rank for rank, its_role in accepted.items() if its_role != _Role.HOLDER and rank != source]
+            # Another rank takes the place of a source that dies.
+            with contextlib.suppress(SourceLost):
+                state = transfer(job.live_team, source, targets, lambda: self._state(role)) if targets else None
+                break
+        if state:
+            self._load(state)
+        if any(is_late for _, _, is_late, _ in reports.values()):
+            job.enter(1 + max(generation for *_, generation in reports.values()))
+            job.is_late = False
+            job.live_team.barrier()
+
+    def _state(self, role: _Role) -> dict[str, Any]:
+        # A tied weight is one object here, and so travels once.
+        tensors = {id(each): each.data for each in [*self._module.parameters(), *self._module.buffers()]}
+        module = self._module.state_dict(keep_vars=True)
+        module.update({name: tensors.get(id(each), each) for name, each in module.items()})
+        return {
+            "module": module,
+            # The module's state may lack frozen parameters, and lacks the buffers that are not persistent.
+            "parameters": [tensors[id(each)] for each in self._module.parameters()],
+            "buffers": [tensors[id(each)] for each in self._module.buffers()],
+            "optimizers": [each.state_dict() for each in self._optimizers],
+            # The founders compare these objects instead, so that the state of one rank never replaces that of another unnoticed.
+            "shared": [each.state_dict() for each in self._shared if role == _Role.HOLDER],
+            "counters": self._counters.state_dict(),
+            "steps begun": self._steps_begun,
+        }
+
+    def _load(self, state: dict[str, Any]) -> None:
+        buffers = [each.clone() for each in self._module.buffers()] if self._keeps_own_buffers else state["buffers"]
+        self._module.load_state_dict(state["module"], strict=False)
+        for own, value in zip([*self._module.parameters(), *self._module.buffers()], state["parameters"] + buffers, strict=True):
+            if own.layout == torch.strided and not torch.equal(own, value):
+                own.data.copy_(value)
+        objects: list[Stateful] = [*self._optimizers, *self._shared]
+        for each, saved in zip(objects, state["optimizers"] + state["shared"], strict=False):
+            each.load_state_dict(saved)
+        self._counters.load_state_dict(state["counters"])
+        self._steps_begun = state["steps begun"]
+
+    def _require(self, own: dict[str, Any], expected: dict[str, Any], subject: str) -> None:
+        for name in expected | own:
+            if own.get(name, "none") != expected.get(name, "none"):
+                _refuse(
+                    f"{subject} {self._job.rank} differs in its {name}: {own.get(name, 'none')} here, and {expected.get(name, 'none')} on "
+                    "the other ranks. Give all ranks the same model, data and options, and share every scheduler and optimizer."
+                )
+
+    def _compare_shared(self, moment: str) -> None:
+        """Raises unless a majority has this rank's objects. An object that differs on all ranks belongs to one rank, and all raise."""
+        if not self._shared:
+            return
+        own = [_checksums.of_state(each.state_dict()) for each in self._shared]
+        checksums = _ranks.gather(self._job, own).values()
+        for place, each in enumerate(self._shared):
+            if 2 * sum(other[place] == own[place] for other in checksums) <= len(checksums):
+                _refuse(
+                    f"The {type(each).__name__} that was passed to `ElasticDDP` has different states on the ranks {moment}. "
+                    "Pass only objects that are the same on all ranks, and give a data loader to an `ElasticSampler`."
+                )
+
+
+def _refuse(message: str) -> NoReturn:
+    progress.report(progress.REFUSED)
+    raise errors.Mismatch("mismatch", message)
