@@ -1,7 +1,7 @@
 """Measures Trainer on two ranks beside torchrun with gloo, and the first token of a served model beside the bare model.
 
-Both sides write a checkpoint at each tenth step, and rank 1 is killed after step 15. The lost time is that of the steps 16 to 29 beyond
-their usual time, so it includes the return of the rank. The time of one checkpoint is subtracted.
+Both sides write a checkpoint at each tenth step, and rank 1 is killed after step 15. The lost time is that of the steps 16 to 40 beyond
+their usual time, so it includes the return of the rank. The time of their two checkpoints is subtracted.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ from support.report import Report, option_parser
 ROOT = Path(__file__).parents[2]
 LAUNCHERS = {"gloo": ["torch.distributed.run", "--standalone", "--max-restarts=1"], "lockstep": ["lockstep", "run"]}
 FATAL_STEP = 15
-STEPS = 29
+STEPS = 41
 # The weights of distilgpt2, and Adam's two moments.
 STATE_MIB = 3 * 4 * 81_912_576 / 2**20
 
@@ -46,9 +46,9 @@ def fine_tune(system, size):
     peaks = {step: peak for rank, step, _, peak in lines if rank == 0}
     assert (1, STEPS) in [line[:2] for line in lines], "The rank has not returned."
     usual = statistics.median(ends[step] - ends[step - 1] for step in range(3, FATAL_STEP))
-    lost = sum(ends[step] - ends[step - 1] - usual for step in range(FATAL_STEP + 1, STEPS + 1))
-    checkpoint = ends[11] - ends[10] - usual
-    return 1000 * usual, 1000 * (lost - checkpoint), (peaks[STEPS] - peaks[FATAL_STEP]) / 1024
+    lost = sum(ends[step] - ends[step - 1] - usual for step in range(FATAL_STEP + 1, STEPS))
+    checkpoint = ends[STEPS] - ends[STEPS - 1] - usual
+    return 1000 * usual, 1000 * (lost - 2 * checkpoint), (peaks[STEPS] - peaks[FATAL_STEP]) / 1024
 
 
 def compare_training(report, size, rounds):
@@ -91,8 +91,10 @@ def compare_first_token(report):
 
 
 def main():
-    options = option_parser("training", __doc__).parse_args()
+    options = option_parser("training", __doc__, seconds=None).parse_args()
     os.environ["OMP_NUM_THREADS"] = "1"
+    # See findings/torchrun-restart-keeps-the-addresses-of-dead-ranks.sh.
+    os.environ["TORCH_DISABLE_SHARE_RDZV_TCP_STORE"] = "1"
     report = Report()
     compare_training(report, "small", rounds=3)
     compare_training(report, "distilgpt2", rounds=1)

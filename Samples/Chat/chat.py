@@ -51,8 +51,8 @@ class Complete:
         cache = None
         unsent = []
         for _ in range(max_tokens):
-            output = self.model(torch.tensor([tokens]), past_key_values=cache, logits_to_keep=1)
-            cache = output.past_key_values
+            output = self.model(torch.tensor([tokens]), cache=cache, logits_to_keep=1)
+            cache = output.cache
             logits = output.logits[0, -1]
             tokens = [int(torch.multinomial(torch.softmax(logits / temperature, 0), 1) if temperature > 1e-5 else logits.argmax())]
             if tokens == [self.tokenizer.eos_token_id]:

@@ -9,7 +9,7 @@ class Error(Exception):
     """The base of all exceptions of this package."""
 
 
-class LockstepError(Error):
+class LockstepError(Error, RuntimeError):
     """A failure of the cluster, or of a call to it. The message names the cause and the fix.
 
     Attributes:

@@ -97,10 +97,9 @@ class Stage:
                     "Return a list with one result for each request, or an array or a tensor with one row for each. "
                     "To stream, return a list with one generator for each request."
                 )
-            results = list(results)
         if len(results) != request_count:
             raise TypeError(f"It has returned {len(results)} results for {request_count} requests. Return one for each.")
-        return results
+        return list(results)
 
     def __call__(self, *inputs: Any) -> Any:
         """In the function of a pipeline, stands for this stage's result. Anywhere else, runs the stage on lists in this process."""

@@ -64,7 +64,7 @@ class TrainingArguments(transformers.TrainingArguments):
                 f"Lockstep's Trainer cannot have {name}={getattr(self, name)!r}. Leave that option out, or train with a fixed number "
                 'of ranks, as "Use the plain backend" in docs/python/pytorch.md says.'
             )
-        self.ddp_backend = None
+        self.ddp_backend: str | None = None
         Job.of_framework(self.ddp_timeout)
         hidden = {name: os.environ.pop(name) for name in _LAUNCHER_VARIABLES if name in os.environ}
         try:
@@ -197,7 +197,7 @@ class Trainer(transformers.Trainer):
         super()._run_epoch(epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=self._next_round[1], **keywords)
 
     def _join(self) -> None:
-        configuration = getattr(self.model, "config", None)
+        configuration: Any = getattr(self.model, "config", None)
         options = self.args.to_dict() | (configuration.to_dict() if hasattr(configuration, "to_dict") else {})
         compared = {
             f"option {name}": json.dumps(value, default=lambda each: type(each).__name__)

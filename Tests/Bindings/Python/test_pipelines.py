@@ -112,7 +112,7 @@ def test_the_results_of_a_batch_are_a_list_or_the_rows_of_an_array(processes, tm
     assert served.post({"kind": "list"}) == served.post({"kind": "array"}) == (200, [1])
     for kind in ["generator", "tuple"]:
         status, answer = served.post({"kind": kind})
-        assert status == 500 and f"has returned a {kind}" in answer["message"]
+        assert status == 500 and f"has returned a {kind}" in answer["error"]["message"]
     lazy = lockstep.stage(lambda values: iter(values))
     with pytest.raises(TypeError, match="Return a list"):
         lockstep.pipeline(lambda value: lazy(value))(1)
@@ -148,7 +148,7 @@ def test_http_drops_no_field_of_a_request_and_no_entry_of_a_result(processes, tm
     assert served.post(b'{"count": 1, "count": 2}')[0] == 400
     assert served.post({"plain": 1}, "?count=2")[0] == 400
     status, answer = served.post({"plain": "clash"})
-    assert status == 500 and "two keys" in answer["message"]
+    assert status == 500 and "two keys" in answer["error"]["message"]
 
 
 def test_a_bad_request_fails_alone_with_the_traceback_of_its_worker(served):
@@ -224,7 +224,7 @@ def test_http_takes_json_and_forms_and_names_each_mistake(served):
         assert served.post(body)[0] == 400
     assert served.post({"order": "raise"}) == (
         500,
-        {"error": "stageFailed", "message": 'The stage "act" has failed: ValueError: no such order'},
+        {"error": {"code": "stageFailed", "message": 'The stage "act" has failed: ValueError: no such order'}},
     )
     assert served.post({"order": "rest"}, Lockstep_Timeout="0.05")[0] == 504
 

@@ -93,7 +93,7 @@ def test_an_error_ends_a_stream_after_its_pieces_and_bad_input_gives_400(served,
         assert re.fullmatch(rb'data: \[\d+, 0\]\n\nevent: error\ndata: {"error": {"code": "stageFailed".*\n\n', response.read())
     with pytest.raises(lockstep.BadInput):
         remote("", -1)
-    assert served.post({"order": "", "count": -1}) == (400, {"error": "badInput", "message": "The count is negative."})
+    assert served.post({"order": "", "count": -1}) == (400, {"error": {"code": "badInput", "message": "The count is negative."}})
 
 
 @pytest.mark.parametrize("victim", ["w:", "lockstep-member"])

@@ -63,10 +63,22 @@ def test_lightning_outlives_the_death_of_each_rank(run, capfd, optimization):
         torch.testing.assert_close(report, torch.load("reference.pt"))
 
 
-def test_frameworks_find_the_backend_by_its_name_and_get_the_results_of_gloo_in_debug_mode(run):
+def test_frameworks_find_the_backend_by_its_name_and_get_the_results_of_gloo(run):
     for backend in ("gloo", "lockstep"):
-        assert run("with_fixed_ranks.py", backend, ranks=2, TORCH_DISTRIBUTED_DEBUG="DETAIL") == 0
+        assert run("with_fixed_ranks.py", backend, ranks=2) == 0
     torch.testing.assert_close(*([torch.load(f"{backend}-{rank}.pt") for rank in range(2)] for backend in ("gloo", "lockstep")))
+
+
+def test_debug_mode_names_the_shapes_that_differ(run):
+    source = """
+        import pytest, torch, torch.distributed as dist
+        dist.init_process_group("lockstep")
+        dist.all_reduce(total := torch.ones(1))
+        assert total == 2
+        with pytest.raises(RuntimeError, match="mismatch between collectives"):
+            dist.all_reduce(torch.ones(1 + dist.get_rank()))
+        """
+    assert run(write(source), ranks=2, TORCH_DISTRIBUTED_DEBUG="DETAIL") == 0
 
 
 def test_ranks_with_other_data_or_options_are_refused_alone(run, capfd):

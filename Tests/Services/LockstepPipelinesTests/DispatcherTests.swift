@@ -300,7 +300,7 @@ struct DispatcherTests {
         bench.send(.ready, from: 11)
         var restarted = bench.graph
         restarted.releaseTime = 2
-        bench.send(.hello(.launcher(restarted, stages: [], id: 7)), from: 3)
+        bench.send(.hello(.launcher(restarted, stages: [0], id: 7)), from: 3)
         bench.submit(3...3)
         #expect(bench.batches == [10: [1], 11: [3]])
         bench.send(.leave, from: 10)

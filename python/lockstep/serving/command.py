@@ -161,7 +161,7 @@ class _Supervisor:
         """Returns an exit code if the command cannot start."""
         for _, code in list(forking.ended(self._member)):
             self._member = []
-            if not self._current:
+            if not self._host.has_member[0]:
                 forking.say(f"The member {forking.describe(code)} while it started.")
                 return 1
             forking.say(f"The member {forking.describe(code)}, and starts again.")

@@ -27,9 +27,13 @@ _STATUS = {"badInput": 400, "overloaded": 503, "timedOut": 504}
 _IDLE_GRACE_SECONDS = 5
 
 
+def _error_json(code: str, message: str) -> bytes:
+    return json.dumps({"error": {"code": code, "message": message}}).encode()
+
+
 def _error(status: int, code: str, message: str) -> web.Response:
     headers = {503: {"Retry-After": "1"}, 401: {"WWW-Authenticate": "Bearer"}, 405: {"Allow": "POST"}}.get(status)
-    return web.json_response({"error": code, "message": message}, status=status, headers=headers)
+    return web.json_response(body=_error_json(code, message), status=status, headers=headers)
 
 
 def _log(error: LockstepError) -> None:
@@ -167,7 +171,7 @@ class Server:
                 await send(b"event: end\ndata: [DONE]\n\n")
             except LockstepError as error:
                 _log(error)
-                await send(b"event: error\ndata: %s\n\n" % json.dumps({"error": {"code": error.code, "message": str(error)}}).encode())
+                await send(b"event: error\ndata: %s\n\n" % _error_json(error.code, str(error)))
         except (ConnectionError, TimeoutError):
             # The caller has left, or has stopped reading.
             if request.transport:

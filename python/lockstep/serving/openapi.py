@@ -9,7 +9,8 @@ from .parameters import Parameters
 from .plan import Plan
 
 _TEXT = {"type": "string"}
-_ERROR = {"type": "object", "properties": {"error": _TEXT, "message": _TEXT}, "required": ["error", "message"]}
+_CAUSE = {"type": "object", "properties": {"code": _TEXT, "message": _TEXT}, "required": ["code", "message"]}
+_ERROR = {"type": "object", "properties": {"error": _CAUSE}, "required": ["error"]}
 _FAILURES = {
     "400": "The request does not fit the parameters, or a stage has rejected it.",
     "401": "The request lacks the token.",

@@ -167,10 +167,17 @@ class Backend(c10d.Backend):
             write_bytes(tensor, functools.reduce(combine, self._gathered(tensor)))
             return tensor
         reduction = _reduction(options)
+        if tensor.is_sparse and reduction == "sum":
+            return tensor.copy_(self._sparse_sum(tensor.coalesce()))
         if team := team or self._team():
             is_linear = tensor.is_complex() and reduction in ("sum", "average")
             in_pieces(torch.view_as_real(tensor) if is_linear else tensor, lambda piece: team.all_reduce(piece, reduction))
         return tensor
+
+    def _sparse_sum(self, own: Tensor) -> Tensor:
+        indices = torch.cat(self._gathered(own.indices().T)).view(torch.int64).view(-1, own.sparse_dim()).T
+        values = torch.cat(self._gathered(own.values())).view(own.dtype).view(-1, *own.values().shape[1:])
+        return torch.sparse_coo_tensor(indices, values, own.shape, check_invariants=True).coalesce()
 
     def _gathered(self, tensor: Tensor) -> list[Tensor]:
         """Returns the bytes of each rank's tensor."""

@@ -28,7 +28,7 @@ def of_window(tensors: Iterable[Tensor], step: int) -> int:
             size = max(math.ceil(count / _WINDOWS), _WINDOW_ELEMENTS_MIN)
             start = step % math.ceil(count / size) * size
             flat = flat[start : start + size]
-        checksum = zlib.crc32(bytes_of(flat).numpy(), checksum)
+        checksum = zlib.crc32(bytes_of(flat).numpy().data, checksum)
     return checksum
 
 
@@ -44,7 +44,7 @@ def of_state(state: Any, ancestors: tuple[int, ...] = ()) -> int:
         summary = zlib.crc32(state)
     elif isinstance(state, Tensor):
         dense = state.dequantize() if state.is_quantized else state.detach().to_dense()
-        summary = (state.dtype, state.shape, zlib.crc32(bytes_of(dense).numpy()))
+        summary = (state.dtype, state.shape, zlib.crc32(bytes_of(dense).numpy().data))
     elif isinstance(state, list | tuple):
         summary = [of_state(each, ancestors) for each in state]
     elif isinstance(state, dict | set | frozenset):

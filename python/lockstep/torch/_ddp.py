@@ -81,7 +81,7 @@ class ElasticDDP(DistributedDataParallel):
             raise ValueError("The loader of the sampler has no batches. Give it some data.")
         _refuse_unsupported(module, options)
         # DDP itself sees only this rank, because its own collectives could not take a newcomer.
-        alone = dist.new_group([job.rank], backend="lockstep", use_local_synchronization=True)
+        alone: Any = dist.new_group([job.rank], backend="lockstep", use_local_synchronization=True)
         backend = Backend.by_name[alone.group_name]
         super().__init__(module, **{**options, "process_group": alone})
         backend.reduces_over_live_ranks = True
@@ -165,7 +165,7 @@ class ElasticDDP(DistributedDataParallel):
         # The gradients of earlier steps are on all ranks, so they must stay out of the sum.
         earlier = {each: each.grad for each in self.module.parameters() if each.grad is not None}
         self.module.zero_grad()
-        with self.no_sync():  # type: ignore[no-untyped-call]
+        with self.no_sync():
             for number in self._gradients.accumulate(count, 1 / count):
                 yield self._batches[number].load()
         for parameter, gradient in earlier.items():

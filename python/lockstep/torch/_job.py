@@ -138,7 +138,11 @@ class Job:
             if gone and not self._exists(team):
                 raise lost(f"Rank {gone[0]} has been lost.")
 
-        return self._join(team, len(ranks), timeout, check, place=ranks.index(self.rank), minimum_size=len(ranks))
+        try:
+            return self._join(team, len(ranks), timeout, check, place=ranks.index(self.rank), minimum_size=len(ranks))
+        except errors.TimedOut:
+            message = f"Not all of the ranks {ranks} have begun this operation within the timeout of {timeout} seconds. Read their output."
+            raise errors.TimedOut("timedOut", message) from None
 
     def _join(
         self, team: str, size: int, timeout: float, check: Callable[[], None] | None = None, place: int | None = None, minimum_size: int = 1

@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlparse
 
 import torch.distributed as dist
-from torch._C._distributed_c10d import HashStore, Store
+from torch._C._distributed_c10d import DebugLevel, HashStore, Store, get_debug_level
 from torch.distributed.rendezvous import register_rendezvous_handler
 
 from ._backend import Backend
@@ -43,7 +43,7 @@ def _rendezvous(url: str, **options: object) -> Iterator[tuple[Store, int, int]]
 
 
 def _checks_with_gloo() -> bool:
-    return dist.get_debug_level() == dist.DebugLevel.DETAIL
+    return bool(get_debug_level() == DebugLevel.DETAIL)
 
 
 def _make_backend(options: Any, pg_options: object) -> Backend:

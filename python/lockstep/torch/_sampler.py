@@ -78,7 +78,7 @@ class ElasticSampler:
         samplers = [loader.sampler, loader.batch_sampler, getattr(loader.batch_sampler, "sampler", None)]
         if any(isinstance(each, DistributedSampler) for each in samplers):
             raise ValueError("Lockstep divides the batches among the ranks. Leave the `DistributedSampler` out, and pass `shuffle=True`.")
-        self._sources = [loader, loader.dataset, *samplers]
+        self._sources: list[Any] = [loader, loader.dataset, *samplers]
         generators = [getattr(each, "generator", None) for each in self._sources]
         self._generators = [(each, each.initial_seed()) for each in generators if isinstance(each, torch.Generator)]
         # A subclass may change the batches as it iterates, so all ranks have to iterate too.
