@@ -22,6 +22,9 @@ class Clock(transformers.TrainerCallback):
         peak = re.search(r"VmHWM:\s*(\d+)", Path("/proc/self/status").read_text())[1]
         with open("steps", "a") as file:
             print(rank, state.global_step, time.monotonic(), peak, file=file)
+        if state.global_step == int(fatal_step) - 5:
+            # The peak of the start would hide that of the admission.
+            Path("/proc/self/clear_refs").write_text("5")
         if rank == 1 and state.global_step == int(fatal_step) and not Path("killed").exists():
             Path("killed").touch()
             os.kill(os.getpid(), signal.SIGKILL)

@@ -1,5 +1,6 @@
 """A language model behind OpenAI's interface for chat completions: `lockstep serve chat.py`."""
 
+import asyncio
 import time
 import uuid
 
@@ -9,6 +10,7 @@ from transformers import AutoModelForCausalLM, AutoTokenizer
 
 MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
 CONTEXT_TOKENS = 2048
+USUAL_TOKENS = 256
 
 
 @lockstep.stage(workers=(1, 2), concurrency=4)
@@ -17,15 +19,16 @@ class Complete:
         self.tokenizer = AutoTokenizer.from_pretrained(MODEL)
         self.model = AutoModelForCausalLM.from_pretrained(MODEL, dtype=torch.float32)
 
-    def __call__(self, *inputs):
-        return [self.answer(*request) for request in zip(*inputs, strict=True)]
+    async def __call__(self, *inputs):
+        return [await self.answer(*request) for request in zip(*inputs, strict=True)]
 
-    def answer(self, model, messages, max_tokens, temperature, stream):
+    async def answer(self, model, messages, max_tokens, max_completion_tokens, temperature, stream):
         if model != MODEL:
             raise lockstep.BadInput(f'This server has only the model "{MODEL}".')
         if not messages or not all({"role", "content"} <= each.keys() for each in messages):
             raise lockstep.BadInput("Send at least one message, each with a role and a content.")
         prompt = self.tokenizer.apply_chat_template(messages, add_generation_prompt=True)["input_ids"]
+        max_tokens = next(count for count in (max_completion_tokens, max_tokens, USUAL_TOKENS) if count is not None)
         if not (0 < max_tokens <= CONTEXT_TOKENS - len(prompt) and 0 <= temperature <= 2):
             raise lockstep.BadInput(
                 f"The messages and max_tokens must fit into {CONTEXT_TOKENS} tokens, and the temperature must be 0 to 2."
@@ -33,17 +36,18 @@ class Complete:
         head = {"id": f"chatcmpl-{uuid.uuid4().hex}", "created": int(time.time()), "model": MODEL}
         pieces = self.generate(prompt, max_tokens, temperature)
 
-        def completion(kind, field, text, reason):
-            return {
-                **head,
-                "object": kind,
-                "choices": [{"index": 0, field: {"role": "assistant", "content": text}, "finish_reason": reason}],
-            }
+        def completion(kind, field, text, reason, is_first=True):
+            message = {"role": "assistant", "content": text} if is_first else {"content": text}
+            return {**head, "object": kind, "choices": [{"index": 0, field: message, "finish_reason": reason}]}
 
         if stream:
-            return (completion("chat.completion.chunk", "delta", *piece) for piece in pieces)
-        texts, reasons = zip(*pieces, strict=True)
-        return completion("chat.completion", "message", "".join(texts), reasons[-1])
+            return (completion("chat.completion.chunk", "delta", *piece, place == 0) for place, piece in enumerate(pieces))
+        whole = []
+        for piece in pieces:
+            whole.append(piece)
+            # The other requests of this worker get their turn.
+            await asyncio.sleep(0)
+        return completion("chat.completion", "message", "".join(text for text, _ in whole), whole[-1][1])
 
     @torch.no_grad()
     def generate(self, tokens, max_tokens, temperature):
@@ -67,6 +71,13 @@ class Complete:
 
 
 @lockstep.pipeline(path="/v1/chat/completions")
-def chat(model: str, messages: list[dict[str, str]], max_tokens: int = 256, temperature: float = 0.7, stream: bool = False):
+def chat(
+    model: str,
+    messages: list[dict[str, str]],
+    max_tokens: int | None = None,
+    max_completion_tokens: int | None = None,
+    temperature: float = 0.7,
+    stream: bool = False,
+):
     """Answers the last message of a conversation."""
-    return Complete(model, messages, max_tokens, temperature, stream)
+    return Complete(model, messages, max_tokens, max_completion_tokens, temperature, stream)

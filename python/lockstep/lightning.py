@@ -8,6 +8,7 @@ The ranks divide the batches of the training. Each rank validates on all data, a
 from __future__ import annotations
 
 import contextlib
+import csv
 import datetime
 import inspect
 from collections.abc import Callable, Iterator, Mapping
@@ -16,15 +17,18 @@ from typing import Any, Self
 import torch
 from lightning.fabric.utilities.data import sized_len
 from lightning.pytorch.callbacks import ModelCheckpoint
+from lightning.pytorch.loggers import CSVLogger, TensorBoardLogger
+from lightning.pytorch.loggers.csv_logs import ExperimentWriter
 from lightning.pytorch.loops.loop import _Loop
 from lightning.pytorch.plugins.environments import LightningEnvironment
 from lightning.pytorch.strategies import ParallelStrategy
+from lightning.pytorch.trainer import call
 from lightning.pytorch.utilities import rank_zero_only
+from lightning.pytorch.utilities.model_helpers import is_overridden
 from lightning_utilities.core import rank_zero
 from torch import Tensor
 from torchmetrics import Metric
 
-from .launching import progress
 from .torch import _ranks
 from .torch._gradients import Gradients
 from .torch._job import Job
@@ -62,8 +66,9 @@ class _Counters:
     _OF_CHECKPOINTS = ("dirpath", "_last_global_step_saved", "_last_checkpoint_saved")
     _OF_LOOPS = ("_restarting", "_loaded_from_state_dict", "_resuming_from_checkpoint", "_restart_stage")
 
-    def __init__(self, trainer: Any) -> None:
+    def __init__(self, trainer: Any, job: Job) -> None:
         self._trainer = trainer
+        self._job = job
 
     def _attributes(self) -> list[tuple[Any, str]]:
         trainer = self._trainer
@@ -75,6 +80,7 @@ class _Counters:
             (trainer._logger_connector, "_callback_metrics"),
             (trainer.fit_loop._data_fetcher, "fetched"),
             (trainer.fit_loop, "_last_train_dl_reload_epoch"),
+            *((each, "_version") for each in trainer.loggers if isinstance(each, CSVLogger | TensorBoardLogger)),
             *((each, name) for each in checkpoints for name in self._OF_CHECKPOINTS),
             *((each, name) for each in _loops(trainer.fit_loop) for name in self._OF_LOOPS if hasattr(each, name)),
             *((each, "grad") for each in trainer.lightning_module.parameters() if is_manual),
@@ -82,20 +88,63 @@ class _Counters:
 
     def _objects(self) -> list[Any]:
         trainer = self._trainer
-        return [*(each.scheduler for each in trainer.lr_scheduler_configs), *trainer.callbacks]
+        return [*(each.scheduler for each in trainer.lr_scheduler_configs), *trainer.callbacks, *filter(None, [trainer.datamodule])]
 
-    def state_dict(self) -> tuple[Any, ...]:
-        attributes = [getattr(each, name) for each, name in self._attributes()]
-        return self._trainer.fit_loop.state_dict(), attributes, [each.state_dict() for each in self._objects()]
+    def state_dict(self) -> dict[str, Any]:
+        trainer = self._trainer
+        has_hooks = any(is_overridden("on_load_checkpoint", each) for each in [trainer.lightning_module, *trainer.callbacks])
+        with self._job.alone():
+            return {
+                "epoch": trainer.current_epoch,
+                "epoch of the loader": trainer.fit_loop._last_train_dl_reload_epoch,
+                "loop": trainer.fit_loop.state_dict(),
+                "attributes": [getattr(each, name) for each, name in self._attributes()],
+                "objects": [each.state_dict() for each in self._objects()],
+                "checkpoint": trainer._checkpoint_connector.dump_checkpoint(weights_only=False) if has_hooks else None,
+            }
 
-    def load_state_dict(self, state: tuple[Any, ...]) -> None:
-        loop, attributes, objects = state
-        self._trainer.fit_loop.load_state_dict(loop)
-        for (each, name), value in zip(self._attributes(), attributes, strict=True):
+    def replay_epochs(self, state: dict[str, Any]) -> None:
+        """Begins the epochs that this rank has missed, because their hooks may change the model, the optimizers and the data."""
+        trainer = self._trainer
+        with self._job.alone():
+            for epoch in range(trainer.current_epoch + 1, state["epoch"] + 1):
+                trainer.fit_loop.epoch_progress.current.processed = epoch
+                trainer.fit_loop.epoch_progress.current.completed = epoch
+                if epoch == state["epoch of the loader"]:
+                    self._reload_data()
+                call._call_callback_hooks(trainer, "on_train_epoch_start")
+                call._call_lightning_module_hook(trainer, "on_train_epoch_start")
+
+    def _reload_data(self) -> None:
+        # The loop of the epoch already runs, and keeps its fetcher.
+        loop = self._trainer.fit_loop
+        running = loop._data_fetcher
+        loop.setup_data()
+        for name in ("_combined_loader", "iterator", "length"):
+            setattr(running, name, getattr(loop._data_fetcher, name))
+        loop._data_fetcher = running
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        trainer = self._trainer
+        trainer.fit_loop.load_state_dict(state["loop"])
+        for (each, name), value in zip(self._attributes(), state["attributes"], strict=True):
             setattr(each, name, value)
-        for each, saved in zip(self._objects(), objects, strict=True):
+        if checkpoint := state["checkpoint"]:
+            with self._job.alone():
+                call._call_lightning_module_hook(trainer, "on_load_checkpoint", checkpoint)
+                call._call_callbacks_on_load_checkpoint(trainer, checkpoint)
+        for each, saved in zip(self._objects(), state["objects"], strict=True):
             if saved:
                 each.load_state_dict(saved)
+
+
+class _AppendingWriter(ExperimentWriter):
+    """Continues the CSV file of a dead rank, which Lightning's own writer would delete."""
+
+    def _check_log_dir_exists(self) -> None:
+        if self._fs.isfile(self.metrics_file_path):
+            with self._fs.open(self.metrics_file_path, "r", newline="") as file:
+                self.metrics_keys = next(csv.reader(file), [])
 
 
 class _Rounds:
@@ -114,7 +163,7 @@ class _Rounds:
         return self
 
     def __next__(self) -> Any:
-        return self._strategy._begin_round(self._sampler)
+        return self._strategy._begin_round()
 
 
 class ElasticStrategy(ParallelStrategy):
@@ -167,6 +216,10 @@ class ElasticStrategy(ParallelStrategy):
         return self._job.size
 
     def set_world_ranks(self) -> None:
+        if self._replica and self.global_rank == 0:
+            for logger in self._trainer.loggers:
+                if isinstance(logger, CSVLogger) and logger._experiment is None:
+                    logger._experiment = _AppendingWriter(logger.log_dir)
         rank_zero_only.rank = self.global_rank
         rank_zero.rank_zero_only.rank = self.global_rank
 
@@ -203,7 +256,8 @@ class ElasticStrategy(ParallelStrategy):
             return dataloader
         if sized_len(dataloader) is None:
             raise ValueError("`ElasticStrategy` needs the number of training batches. Give the dataset a `__len__`.")
-        return _Rounds(ElasticSampler(dataloader, self._seed), self)
+        self._sampler = ElasticSampler(dataloader, self._seed)
+        return _Rounds(self._sampler, self)
 
     # The loop
 
@@ -219,30 +273,42 @@ class ElasticStrategy(ParallelStrategy):
                 metric.dist_sync_fn = _gather_for_metric
 
     def on_train_end(self) -> None:
-        progress.report(progress.FINISHED)
+        if self._replica:
+            self._replica.finish()
         self.barrier()
 
     def teardown(self) -> None:
         ElasticStrategy._fitting = None
         super().teardown()
 
-    def _join(self, sampler: ElasticSampler) -> Replica:
+    @property
+    def _next_round(self) -> tuple[int, int]:
+        return self._trainer.current_epoch, self._trainer.fit_loop.epoch_loop.batch_progress.current.ready
+
+    def _join(self) -> Replica:
         trainer = self._trainer
         options = {f"option {name}": getattr(trainer, name) for name in _COMPARED_OPTIONS}
         options |= {f"hyperparameter {name}": each for name, each in self.lightning_module.hparams.items() if isinstance(each, int | float)}
         options["callbacks"] = [each.state_key for each in trainer.callbacks]
+        counters = _Counters(trainer, self._job)
         replica = Replica(
-            self._job, self.lightning_module, self.optimizers, counters=_Counters(trainer), options=options | sampler._description()
+            self._job,
+            self.lightning_module,
+            self.optimizers,
+            counters=counters,
+            options=options | self._sampler._description(),
+            seek=lambda seconds: self._sampler._seek(*self._next_round, seconds),
+            prepare=counters.replay_epochs,
         )
         replica.join()
         return replica
 
-    def _begin_round(self, sampler: ElasticSampler) -> Any:
+    def _begin_round(self) -> Any:
         """Returns this rank's next batch. The first round after a step of the optimizer begins the next step."""
-        self._replica = self._replica or self._join(sampler)
+        self._replica = self._replica or self._join()
         trainer = self._trainer
-        number = trainer.fit_loop.epoch_loop.batch_progress.current.ready
-        if not (batches := sampler._round(trainer.current_epoch, number)):
+        epoch, number = self._next_round
+        if not (batches := self._sampler._round(epoch, number)):
             raise StopIteration
         if number % trainer.accumulate_grad_batches == 0:
             self._replica.begin_step(trainer.global_step, checksum_of(batches))
@@ -251,12 +317,14 @@ class ElasticStrategy(ParallelStrategy):
         self.set_world_ranks()
         self._batches += batches
         self._is_padding = self._job.rank >= len(batches)
-        return batches[self._job.rank % len(batches)].load()
+        self._batch = batches[self._job.rank % len(batches)]
+        return self._batch.load()
 
     def training_step(self, *arguments: Any, **keywords: Any) -> Any:
         self._is_in_training_step = True
         try:
-            return super().training_step(*arguments, **keywords)
+            with self._batch.seeded():
+                return super().training_step(*arguments, **keywords)
         finally:
             self._is_in_training_step = False
 
@@ -275,25 +343,27 @@ class ElasticStrategy(ParallelStrategy):
             rounds = len(range(0, len(self._batches), size))
             for number in self._gradients.accumulate(len(self._batches), rounds / len(self._batches)):
                 if number % size != self._job.rank:
-                    self._stand_in(self._batches[number].load(), self._first_round + number // size)
+                    self._stand_in(self._batches[number], self._first_round + number // size)
             self.set_world_ranks()
             return loss
 
         is_automatic = self.lightning_module.automatic_optimization
         return super().optimizer_step(optimizer, with_all_batches if is_automatic else closure, *arguments, **keywords)
 
-    def _stand_in(self, batch: Any, batch_index: int) -> None:
+    def _stand_in(self, orphan: Batch, batch_index: int) -> None:
         """Adds the gradients of a dead rank's batch. The other ranks are not in `training_step`, so it must make no collective."""
         module = self.lightning_module
         with contextlib.ExitStack() as stack:
             stack.callback(setattr, module, "_current_fx_name", module._current_fx_name)
+            stack.callback(setattr, self, "_batch", self._batch)
             stack.callback(setattr, self, "_is_standing_in", False)
             # The values of the step are those on which all ranks have agreed.
             for result in self._trainer._results.values():
                 stack.callback(setattr, result, "_forward_cache", result._forward_cache)
             module._current_fx_name = "training_step"
             self._is_standing_in = True
-            batch = self.batch_to_device(module._on_before_batch_transfer(self.precision_plugin.convert_input(batch)))
+            self._batch = orphan
+            batch = self.batch_to_device(module._on_before_batch_transfer(self.precision_plugin.convert_input(orphan.load())))
             output = self.training_step(*self._trainer.fit_loop.epoch_loop._build_kwargs({}, batch, batch_index).values())
             if output is not None:
                 loss = output["loss"] if isinstance(output, Mapping) else output

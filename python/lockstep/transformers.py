@@ -13,6 +13,7 @@ import functools
 import itertools
 import json
 import os
+import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -21,7 +22,6 @@ import transformers
 from torch.utils.data import SequentialSampler
 from transformers.trainer_callback import ExportableState, ProgressCallback
 
-from .launching import progress
 from .torch import _ranks
 from .torch._gradients import Gradients
 from .torch._job import Job
@@ -75,6 +75,13 @@ class TrainingArguments(transformers.TrainingArguments):
             os.environ.update(hidden)
         if getattr(self.accelerator_config, "split_batches", False):
             raise ValueError("Lockstep's Trainer cannot have `split_batches`. Divide the batch size by the number of ranks instead.")
+
+    def get_process_log_level(self) -> Any:
+        """Returns the level as usual. Each Trainer asks for it when it is created, and a plain Trainer would train on each rank alone."""
+        caller = sys._getframe(1).f_locals.get("self")
+        if isinstance(caller, transformers.Trainer) and not isinstance(caller, Trainer):
+            raise TypeError("Lockstep's arguments need its Trainer. Import `Trainer` from `lockstep.transformers` too.")
+        return super().get_process_log_level()
 
     @property
     def world_size(self) -> int:
@@ -175,7 +182,8 @@ class Trainer(transformers.Trainer):
         with _replacing(self, "training_step", self._train_round), _replacing(self, "_save_checkpoint", self._save_on_first_rank):
             output = super().train(None if self._job.is_late else resume_from_checkpoint, None, *arguments, **keywords)
         # The program goes on to save the model on the first rank, which therefore must be a live rank.
-        progress.report(progress.FINISHED)
+        if self._replica:
+            self._replica.finish()
         _ranks.gather(self._job, None)
         return output
 
@@ -207,7 +215,12 @@ class Trainer(transformers.Trainer):
         shares_buffers = self.args.ddp_broadcast_buffers is not False
         self._gradients = Gradients(self._job, self.model, shares_buffers=shares_buffers)
         self._replica = Replica(
-            self._job, self.model, [self.optimizer], counters=_Counters(self), options=compared | self._sampler._description()
+            self._job,
+            self.model,
+            [self.optimizer],
+            counters=_Counters(self),
+            options=compared | self._sampler._description(),
+            seek=lambda seconds: self._sampler._seek(*self._next_round, seconds),
         )
         self._replica.join()
 
@@ -262,6 +275,20 @@ class Trainer(transformers.Trainer):
 
     # Logs and checkpoints
 
+    def _maybe_log_save_evaluate(self, *arguments: Any, **keywords: Any) -> None:
+        has_work = self._agree_on_control()
+        super()._maybe_log_save_evaluate(*arguments, **keywords)
+        if has_work:
+            self._agree_on_control()
+
+    def _agree_on_control(self) -> bool:
+        """Lets all ranks stop, log, evaluate or save if a callback of one rank asks for that. Returns True if any rank does."""
+        own = [name for name, value in vars(self.control).items() if value is True]
+        wishes = {name for names in _ranks.gather(self._job, own).values() for name in names}
+        for name in wishes:
+            setattr(self.control, name, True)
+        return bool(wishes)
+
     def _take_over_output(self) -> None:
         if self._job.position == 0 and not self.state.is_world_process_zero:
             self.state.is_world_process_zero = True
@@ -299,8 +326,10 @@ class Trainer(transformers.Trainer):
             return results.pop(0)
 
         # In any other order the results would not be those of Trainer's own batches, so each rank evaluates all batches.
+        # So it does for a subclass that may collect metrics of its own, as those of TRL do.
+        is_plain = all(getattr(type(self), name).__module__.startswith("transformers.") for name in ("log", "evaluate", "prediction_step"))
         with contextlib.ExitStack() as stack:
-            if isinstance(order, SequentialSampler):
+            if is_plain and isinstance(order, SequentialSampler):
                 sampler = ElasticSampler(loader, self.args.seed)
                 stack.enter_context(_replacing(self, "prediction_step", predict))
             output = super().evaluation_loop(dataloader, *arguments, **keywords)

@@ -63,6 +63,33 @@ def test_lightning_outlives_the_death_of_each_rank(run, capfd, optimization):
         torch.testing.assert_close(report, torch.load("reference.pt"))
 
 
+@pytest.mark.parametrize("setup", ["lightning", "trainer", "loop"])
+def test_a_death_does_not_change_the_weights_of_a_changing_setup(run, setup):
+    for fate in ("calm", "kill"):
+        assert run("with_changing_setups.py", setup, fate, ranks=2) == 0
+    torch.testing.assert_close([torch.load(f"kill-{rank}.pt") for rank in range(2)], [torch.load("calm-0.pt")] * 2)
+    if setup == "lightning":
+        calm, killed = (Path(fate, "lightning_logs/version_0/metrics.csv").read_text().split() for fate in ("calm", "kill"))
+        assert (killed[:7], killed[-7:]) == (calm[:7], calm[-7:])
+
+
+def test_a_rank_that_hangs_in_the_last_save_is_killed_and_the_next_rank_saves(run, capfd):
+    source = """
+        import os, pathlib, signal, lockstep.torch, torch
+        def save():
+            if os.environ["RANK"] == "0":
+                os.kill(os.getpid(), signal.SIGSTOP)
+            pathlib.Path("saved").touch()
+        torch.distributed.init_process_group("lockstep")
+        network = torch.nn.Linear(1, 1)
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        for _ in model.steps(1):
+            model.on_one_rank(save)
+        """
+    assert run(write(source)) == 0
+    assert Path("saved").exists() and "Rank 0 hangs" in capfd.readouterr().err
+
+
 def test_frameworks_find_the_backend_by_its_name_and_get_the_results_of_gloo(run):
     for backend in ("gloo", "lockstep"):
         assert run("with_fixed_ranks.py", backend, ranks=2) == 0

@@ -140,6 +140,33 @@ def test_a_worker_imports_the_modules_and_loads_the_files_of_its_own_version(pro
     assert served.post({"number": 0}) == (200, "new2")
 
 
+@pytest.mark.parametrize("changed", ["model", "plugin.py"])
+def test_a_mapped_file_or_a_computed_import_cannot_change_a_running_version(processes, tmp_path, changed):
+    text = f"""
+        import importlib, lockstep, mmap
+
+        @lockstep.stage(workers=1, shares_memory=False)
+        class LookUp:
+            def __init__(self):
+                importlib.import_module("plugin")
+                with open("{tmp_path}/model") as file:
+                    self.model = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+
+            def __call__(self, numbers):
+                return [self.model[0]]
+
+        app = lockstep.pipeline(name="app", files=["{tmp_path}/model"])(lambda number: LookUp(number))
+        """
+    for name in ("model", "plugin.py"):
+        (tmp_path / name).write_text("1")
+    served = Served(processes, tmp_path, text)
+    (tmp_path / changed).write_text("2")
+    if changed == "plugin.py":
+        os.kill(*served.processes("w:"), signal.SIGKILL)
+    eventually(lambda: not served.is_healthy())
+    assert served.post({"number": 0}, Lockstep_Timeout="1")[0] == 504
+
+
 def test_a_caller_with_the_old_order_of_parameters_is_refused(processes, tmp_path):
     text = "import lockstep\nfirst = lockstep.stage(name='s')(lambda x: x)\napp = lockstep.pipeline(name='app')(lambda a, b: first(a))"
     served = Served(processes, tmp_path, text)

@@ -82,8 +82,8 @@ private final class Bench {
                     answers[number] = if case .failure(let error) = value { .some(error.code) } else { .some(nil) }
                 }
             case .orders(let orders):
-                self.orders[peer] = orders.stages[0]
-                dismissed += orders.stages[0].dismissed
+                self.orders[peer] = orders.stages.first
+                dismissed += orders.stages.flatMap(\.dismissed)
             case .refusal: refusals.append(peer)
             default: break
             }
@@ -294,19 +294,56 @@ struct DispatcherTests {
         let bench = try Bench(StageOptions(), workers: [10])
         var next = try Graph(name: "p", version: "2", encoding: "", argumentCount: 1, stages: bench.graph.stages)
         next.releaseTime = 1
+        bench.send(.hello(.launcher(bench.graph, stages: [], id: 7)), from: 4)
         bench.send(.hello(.launcher(next, stages: [0], id: 8)), from: 2)
         bench.submit(1...2)
         bench.send(.hello(.worker(next, stage: 0, nil)), from: 11)
         bench.send(.ready, from: 11)
         var restarted = bench.graph
         restarted.releaseTime = 2
-        bench.send(.hello(.launcher(restarted, stages: [0], id: 7)), from: 3)
+        bench.send(.hello(.launcher(restarted, stages: [], id: 7)), from: 3)
         bench.submit(3...3)
         #expect(bench.batches == [10: [1], 11: [3]])
         bench.send(.leave, from: 10)
         bench.pass(100)
         for worker: Peer in [10, 11] { bench.finish(worker) }
         #expect(bench.batches == [11: [2]])
+    }
+
+    @Test("A rollback takes the requests at once, while both earlier releases still drain")
+    func rollback() throws {
+        let bench = try Bench(StageOptions(), workers: [10])
+        var next = try Graph(name: "p", version: "2", encoding: "", argumentCount: 1, stages: bench.graph.stages)
+        next.releaseTime = 1
+        bench.send(.hello(.worker(next, stage: 0, Launched(by: 8, process: 11))), from: 11)
+        bench.send(.ready, from: 11)
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 9)), from: 2)
+        bench.submit(1...1)
+        #expect(bench.batches == [10: [1]])
+    }
+
+    @Test("A worker that keeps failing gets no further batch, although it has room")
+    func brokenOverlappingWorker() throws {
+        var options = StageOptions(workers: 1...1)
+        options.concurrency = 2
+        let bench = try Bench(options, workers: [10])
+        bench.submit(1...20)
+        bench.send(.ready, from: 10)
+        for _ in 1...6 { bench.fail(10) }
+        #expect(bench.pool.workers.isEmpty)
+        #expect(bench.pool.waiting == 14)
+    }
+
+    @Test("A standby worker takes the next request of a worker that streams")
+    func streamsGrowThePool() throws {
+        var options = StageOptions(workers: 1...2)
+        options.concurrency = 2
+        let bench = try Bench(options, workers: [11, 10])
+        bench.submit(1...1)
+        bench.send(.piece(0, isLast: false), [.bytes([0])], from: 10)
+        bench.send(.ready, from: 10)
+        bench.submit(2...2)
+        #expect(bench.batches == [10: [1], 11: [2]])
     }
 
     @Test("A worker gets further batches only when it asks, and up to the stage's concurrency")

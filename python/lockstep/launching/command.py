@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import math
 import os
 import select
 import signal
@@ -22,6 +23,8 @@ from . import progress
 _HEALTHY_SECONDS = 600
 # The time that the ranks have to end after SIGTERM, as under torchrun.
 _GRACE_SECONDS = 30
+# The time that a rank has to end by itself, after the training has left it out.
+_LEFT_OUT_SECONDS = 5
 _USUAL_MASTER_PORT = 29500
 
 
@@ -34,18 +37,33 @@ def _options(arguments: list[str]) -> argparse.Namespace:
         allow_abbrev=False,
     )
     add = parser.add_argument
-    add("-n", "--nproc-per-node", type=int, default=1, metavar="COUNT", help="the number of ranks on each host (default: 1)")
+    add(
+        "-n",
+        "--nproc-per-node",
+        "--nproc_per_node",
+        type=int,
+        default=1,
+        metavar="COUNT",
+        help="the number of ranks on each host (default: 1)",
+    )
     add(
         "--max-restarts",
+        "--max_restarts",
         type=int,
         default=3,
         metavar="COUNT",
         help="the restarts of a rank that keeps dying within 10 minutes (default: 3)",
     )
     add("--nnodes", type=int, default=1, metavar="COUNT", help="the number of hosts (default: 1)")
-    add("--node-rank", type=int, default=0, metavar="NUMBER", help="the number of this host, from 0")
-    add("--master-addr", default="127.0.0.1", metavar="HOST", help="the address of host 0, which has PyTorch's store")
-    add("--master-port", type=int, metavar="PORT", help="the port of that store (default: a free port, or 29500 for several hosts)")
+    add("--node-rank", "--node_rank", type=int, default=0, metavar="NUMBER", help="the number of this host, from 0")
+    add("--master-addr", "--master_addr", default="127.0.0.1", metavar="HOST", help="the address of host 0, which has PyTorch's store")
+    add(
+        "--master-port",
+        "--master_port",
+        type=int,
+        metavar="PORT",
+        help="the port of that store (default: a free port, or 29500 for several hosts)",
+    )
     add("file", help="the Python file")
     add("arguments", nargs=argparse.REMAINDER, help="the arguments of the program")
     options = parser.parse_args(arguments)
@@ -87,6 +105,9 @@ class _Rank:
         self.last_code = 0
         self.recent_restarts = 0
         self.started_at = time.monotonic()
+        self.left_out_at = math.inf
+        # The other ranks that this rank has reported as left out.
+        self.missing: set[str] = set()
         self._restarts = 0
         self._program = program
         self._environment = environment
@@ -120,9 +141,13 @@ class _Rank:
         code = self.server.poll()
         with contextlib.suppress(BlockingIOError, ConnectionError):
             while message := self.connection.recv(64, socket.MSG_DONTWAIT).decode():
-                if not message.isalpha():
+                if message.startswith(progress.LEFT_OUT):
+                    self.missing.add(message.removeprefix(progress.LEFT_OUT))
+                elif message.isalpha():
+                    self.phase = message
+                    self.left_out_at = math.inf
+                else:
                     return int(message)
-                self.phase = message
         return code
 
     def kill(self) -> None:
@@ -142,7 +167,13 @@ class _Supervisor:
 
     def ended_ranks(self) -> list[tuple[_Rank, int]]:
         select.select([rank.connection for rank in self.running], [], [], 0.1)
+        # A rank that begins to train within this look has returned after any report that it is missing.
+        training = {rank.number: rank for rank in self.running if rank.phase == progress.TRAINING}
         codes = [(rank, rank.poll()) for rank in self.running]
+        for rank in self.running:
+            for number in rank.missing & training.keys():
+                training[number].left_out_at = time.monotonic()
+            rank.missing.clear()
         self._has_trained |= any(rank.phase != progress.STARTING for rank in self.running)
         return [(rank, code) for rank, code in codes if code is not None]
 
@@ -156,6 +187,7 @@ class _Supervisor:
                 return 1
             if code:
                 self._handle_death(rank, code)
+        self._kill_hung_ranks()
         # These ranks would wait for a training that no rank has any more.
         are_all_waiting = all(rank.phase == progress.STARTING and rank.last_code for rank in self.running)
         if not self.running or (are_all_waiting and (self._has_succeeded or self._options.nnodes == 1)):
@@ -164,12 +196,23 @@ class _Supervisor:
             return int(self._has_failed or not self._has_succeeded or any(rank.last_code > 0 for rank in self.running))
         return None
 
+    def _kill_hung_ranks(self) -> None:
+        now = time.monotonic()
+        for rank in self.running:
+            if rank.phase == progress.TRAINING and now > rank.left_out_at + _LEFT_OUT_SECONDS:
+                forking.say(f"Rank {rank.number} hangs, and the other ranks have gone on without it.")
+                rank.left_out_at = math.inf
+                rank.server.kill()
+                rank.server.wait()
+
     def _handle_death(self, rank: _Rank, code: int) -> None:
         if time.monotonic() > rank.started_at + _HEALTHY_SECONDS:
             rank.recent_restarts = 0
         text = f"Rank {rank.number} {forking.describe(code)}"
         if rank.phase == progress.REFUSED:
             forking.say(f"{text}, because it differs from the other ranks. They go on without it.")
+        elif rank.phase == progress.STRANDED:
+            forking.say(f"{text}, because no rank has the state any more.")
         elif rank.recent_restarts >= self._options.max_restarts:
             forking.say(f"{text}, and has had its {rank.recent_restarts} restarts. The other ranks go on without it.")
             self._has_failed |= rank.phase == progress.FINISHED
@@ -181,10 +224,13 @@ class _Supervisor:
             rank.restart()
             self.running.append(rank)
 
-    def stop(self, signals: list[int]) -> None:
-        """Sends SIGTERM to the ranks, and waits for their end or for a second signal."""
+    def pass_on(self, number: int, _: object = None) -> None:
         for rank in self.running:
-            rank.server.terminate()
+            rank.server.send_signal(number)
+
+    def stop(self, signals: list[int]) -> None:
+        """Passes the first signal on to the ranks, and waits for their end or for a second signal."""
+        self.pass_on(signals[0])
         deadline = time.monotonic() + _GRACE_SECONDS
         while self.running and len(signals) < 2 and time.monotonic() < deadline:
             for rank, _ in self.ended_ranks():
@@ -212,12 +258,16 @@ def run(arguments: list[str]) -> int:
     port = listener.getsockname()[1] if listener else port
     name = uuid.uuid4().hex if is_alone else "hosts"
     signals: list[int] = []
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda number, _: signals.append(number))
+    for number in progress.ENDING_SIGNALS:
+        # `nohup` has asked for a command that outlives its terminal.
+        if (number, signal.getsignal(number)) != (signal.SIGHUP, signal.SIG_IGN):
+            signal.signal(number, lambda number, _: signals.append(number))
     ranks = [_Rank([options.file, *options.arguments], _environment(options, each, port, name)) for each in range(options.nproc_per_node)]
     try:
         _store = listener and _serve_store(listener)
         supervisor = _Supervisor(ranks, options)
+        for number in progress.USER_SIGNALS:
+            signal.signal(number, supervisor.pass_on)
         while not signals:
             if (code := supervisor.step()) is not None:
                 return code

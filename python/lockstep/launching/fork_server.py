@@ -25,12 +25,14 @@ def _fork_ranks(connection: socket.socket) -> None:
     """Returns in each rank."""
     # Python seeds its generator anew in a fork, which would undo the seed of an imported module.
     generator = random.getstate()
-    handler = signal.getsignal(signal.SIGTERM)
+    handlers = {number: signal.getsignal(number) for number in progress.ENDING_SIGNALS + progress.USER_SIGNALS}
     sys.stdout.flush()
     while rank := os.fork():
-        signal.signal(signal.SIGTERM, lambda *_: os.kill(rank, signal.SIGTERM))
+        for number in handlers:
+            signal.signal(number, lambda received, _: os.kill(rank, received))
         status = os.waitpid(rank, 0)[1]
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        for number in handlers:
+            signal.signal(number, signal.SIG_DFL)
         forking.end_group(rank)
         progress.report(os.waitstatus_to_exitcode(status))
         if not (restarts := connection.recv(64)):
@@ -39,7 +41,8 @@ def _fork_ranks(connection: socket.socket) -> None:
     os.setpgid(0, 0)
     forking.end_with_parent()
     forking.reopen_files()
-    signal.signal(signal.SIGTERM, handler)
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
     random.setstate(generator)
 
 

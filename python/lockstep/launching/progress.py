@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import signal
 import socket
 
 STARTING = "starting"
@@ -12,9 +14,21 @@ TRAINING = "training"
 FINISHED = "finished"
 # The rank differs from the other ranks.
 REFUSED = "refused"
+# The rank was restarted, and no other rank has the state any more.
+STRANDED = "stranded"
+# The beginning of a message that names another rank, which the training has left out.
+LEFT_OUT = "left out "
+
+# The signals that the command passes on to the ranks. It ends after those of the first kind.
+ENDING_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
+USER_SIGNALS = (signal.SIGUSR1, signal.SIGUSR2)
 
 # None under any other launcher.
 connection: socket.socket | None = None
+
+
+def is_restart() -> bool:
+    return connection is not None and os.environ["TORCHELASTIC_RESTART_COUNT"] != "0"
 
 
 def report(message: str | int) -> None:

@@ -52,7 +52,13 @@ def _parser() -> argparse.ArgumentParser:
     add("--stages", metavar="NAMES", help="the stages that run on this host, separated by commas (default: all)")
     add("--announce", metavar="HOST", help="a name of this host, at which workers of other hosts fetch large results directly")
     add("--pipeline-version", metavar="NAME", help="the name of the version (default: a hash of the code)")
-    add("--drain-timeout", type=_seconds, default=600, metavar="DURATION", help="the time for open requests after an update (default: 10m)")
+    add(
+        "--drain-timeout",
+        type=_seconds,
+        default=600,
+        metavar="DURATION",
+        help="the time for open requests after an update or a stop (default: 10m)",
+    )
     return parser
 
 
@@ -154,7 +160,7 @@ class _Supervisor:
             self._host.is_ending[0] = 1
             releases = [each.process for each in (self._current, self._next) if each]
             # A second signal ends the wait for the open requests.
-            forking.stop(releases + self._draining, self._host.timeout + 10, gives_up=lambda: self._stops > 1)
+            forking.stop(releases + self._draining, self._host.drain_timeout + 10, gives_up=lambda: self._stops > 1)
             forking.stop(self._member, seconds=10, gives_up=lambda: self._stops > 1)
 
     def _keep_member(self) -> int | None:

@@ -38,7 +38,12 @@ async def serve_front(plan: Plan) -> None:
             await asyncio.sleep(0.01)
         if server and not orders.done():
             await stack.enter_async_context(server.serving())
-        await asyncio.shield(orders)
+        try:
+            await asyncio.shield(orders)
+        finally:
+            # A replaced release ends its launcher before it drains, so that the dispatcher prefers any other version.
+            if not plan.host.is_ending[0]:
+                orders.cancel()
 
 
 async def _follow_orders(plan: Plan, client: AsyncClient) -> None:

@@ -9,6 +9,7 @@ import secrets
 import socket
 import ssl
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from .. import _library
@@ -16,6 +17,8 @@ from ..pipelines import Pipeline
 
 # The highest bound of a pool.
 _WORKERS_MAX = 1024
+# The size and the time of the last change of each model file, by its path.
+Files = dict[Path, tuple[int, int]]
 
 
 class Failure(Exception):
@@ -73,8 +76,7 @@ class Plan:
     release_time: int
     # Imports the user's file, unless this process or its parent has done so.
     pipeline: Callable[[], Pipeline[...]]
-    # Raises if a file of the model has changed since the release has begun.
-    check_files: Callable[[], None]
+    files: Files
     # The stages that run on this host, by their numbers.
     stages: dict[int, Outline]
     # True if an earlier release serves until this release is ready.

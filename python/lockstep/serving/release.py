@@ -20,7 +20,7 @@ from .._library import library
 from ..pipelines import Pipeline
 from . import sources
 from .front import serve_front
-from .plan import Failure, Host, Outline, Plan, shared_numbers
+from .plan import Failure, Files, Host, Outline, Plan, shared_numbers
 from .workers import CANNOT_SHARE, serve_forks
 
 
@@ -30,7 +30,7 @@ class Survey(NamedTuple):
     name: str
     outlines: list[Outline]
     code: sources.Sources
-    files: sources.Files
+    files: Files
     version: str
     # The number of reloads in a row that have found this version, and perhaps other models.
     repeats: int
@@ -67,7 +67,7 @@ class Release:
         importlib.invalidate_caches()
         pipeline = functools.cache(functools.partial(_import, self._path, self._variable))
         survey = self.survey
-        snapshot = sources.Snapshot(self._path.parent, survey.code if survey else {})
+        snapshot = sources.Snapshot(self._path.parent, survey.code if survey else {}, self._time)
         try:
             if not survey:
                 survey = self._take_survey(pipeline, snapshot)
@@ -114,7 +114,7 @@ class Release:
             version=f"{survey.version}+{survey.repeats}" if survey.repeats else survey.version,
             release_time=self._time,
             pipeline=pipeline,
-            check_files=functools.partial(sources.check_files, survey.files),
+            files=survey.files,
             stages={number: outline for number, outline in enumerate(survey.outlines) if outline.name in chosen},
             is_update=self._earlier is not None,
             is_serving=self.is_serving,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import contextlib
 import functools
 import hashlib
 import importlib.util
@@ -14,12 +15,10 @@ from pathlib import Path
 from types import CodeType
 
 from ..pipelines import Pipeline, Stage
-from .plan import Failure
+from .plan import Failure, Files
 
 # The path and the text of each module, by its name.
 Sources = dict[str, tuple[str, bytes]]
-# The size and the time of the last change of each model file, by its path.
-Files = dict[Path, tuple[int, int]]
 
 
 def _find(pipeline: Pipeline[...], file: Path) -> Sources:
@@ -56,7 +55,7 @@ def version(sources: Sources, files: Files) -> str:
 def survey_files(paths: Iterable[Path]) -> Files:
     found = [file for path in paths for file in (sorted(filter(Path.is_file, path.rglob("*"))) if path.is_dir() else [path])]
     try:
-        return {file.absolute(): (file.stat().st_size, file.stat().st_mtime_ns) for file in found}
+        return {file.absolute(): _facts(file) for file in found}
     except OSError as error:
         raise Failure(f"One of the pipeline's `files` cannot be read: {error}.") from None
 
@@ -64,14 +63,33 @@ def survey_files(paths: Iterable[Path]) -> Files:
 def check_files(files: Files) -> None:
     for path, facts in survey_files(files).items():
         if facts != files.get(path):
-            raise Failure(f'"{path}" has changed since this version has started. Send SIGHUP to `lockstep serve` to load it.')
+            raise _changed(path)
+
+
+def check_mapped_files(files: Files, processes: Iterable[int]) -> None:
+    """Raises if a file was overwritten that a process has mapped, as safetensors does. The loaded model has then changed too."""
+    for path, facts in files.items():
+        # A file that is gone, and a process that has ended, cannot change any model.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if _facts(path) != facts and any(f" {path.resolve()}\n" in Path(f"/proc/{each}/maps").read_text() for each in processes):
+                raise _changed(path)
+
+
+def _facts(file: Path) -> tuple[int, int]:
+    status = file.stat()
+    return status.st_size, status.st_mtime_ns
+
+
+def _changed(path: Path | str) -> Failure:
+    return Failure(f'"{path}" has changed since this version has started. Send SIGHUP to `lockstep serve` to load it.')
 
 
 class Snapshot:
     """An entry of `sys.meta_path` that reads each of the user's modules once. So a release keeps its code when the files change."""
 
-    def __init__(self, folder: Path, code: Sources) -> None:
+    def __init__(self, folder: Path, code: Sources, release_time: int) -> None:
         self.code = code
+        self._release_time = release_time
         self._folder = folder
         self._is_complete = bool(code)
         sys.meta_path.insert(sys.meta_path.index(PathFinder), self)
@@ -83,9 +101,11 @@ class Snapshot:
 
     def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
         top = self._folder / name.partition(".")[0]
-        if name not in self.code and not self._is_complete and (top.is_dir() or top.with_suffix(".py").exists()):
+        if name not in self.code and (top.is_dir() or top.with_suffix(".py").exists()):
             found = PathFinder.find_spec(name, path)
             if found and isinstance(found.loader, SourceFileLoader) and found.loader.path.startswith(str(top)):
+                if self._is_complete and Path(found.loader.path).stat().st_ctime_ns > self._release_time:
+                    raise _changed(found.loader.path)
                 self.code[name] = (found.loader.path, Path(found.loader.path).read_bytes())
         if name not in self.code:
             return None

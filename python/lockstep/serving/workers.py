@@ -15,6 +15,7 @@ from .. import _forking as forking
 from .._library import library, text
 from .._operations import finish, run
 from ..processes import connect
+from . import sources
 from .batches import Worker
 from .plan import Plan
 
@@ -45,6 +46,7 @@ def serve_forks(plan: Plan, number: int) -> int:
     pause_end, signals = 0.0, []
     signal.signal(signal.SIGUSR1, lambda *_: signals.append(1))
     while not signals:
+        sources.check_mapped_files(plan.files, [os.getpid(), *workers])
         for process, code in list(forking.ended(workers)):
             workers.remove(process)
             forking.say(f'A worker of the stage "{outline.name}" (process {process}) {forking.describe(code)}.')
@@ -74,9 +76,9 @@ def serve_forks(plan: Plan, number: int) -> int:
 
 
 def _load(plan: Plan, number: int) -> None:
-    plan.check_files()
+    sources.check_files(plan.files)
     _ = plan.pipeline().stages[number]._instance
-    plan.check_files()
+    sources.check_files(plan.files)
 
 
 def _work(plan: Plan, number: int, *, is_alone: bool) -> int:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-from collections.abc import Iterator
-from typing import Any, NoReturn
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn, TypeVar
 
 import torch
 import torch.distributed as dist
@@ -15,25 +15,32 @@ from torch.nn.parallel import DistributedDataParallel
 
 from ..launching import progress
 from ..teams import Team
+from . import _ranks
 from ._backend import Backend
 from ._gradients import Gradients
 from ._job import Job
 from ._replica import Replica, Stateful
 from ._sampler import Batch, ElasticSampler, checksum_of
 
+T = TypeVar("T")
 # The options of DDP that `ElasticDDP` has. A test compares each of them with DDP over gloo.
 OPTIONS = ("broadcast_buffers", "bucket_cap_mb", "find_unused_parameters", "forward_sync_buffers", "gradient_as_bucket_view")
 
 
 @dataclasses.dataclass
 class _Counters:
+    """The step, and the gradients that a loop may be accumulating over several steps."""
+
+    module: torch.nn.Module
     next_step: int = 0
 
-    def state_dict(self) -> int:
-        return self.next_step
+    def state_dict(self) -> tuple[int, list[Any]]:
+        return self.next_step, [each.grad for each in self.module.parameters()]
 
-    def load_state_dict(self, state: int) -> None:
-        self.next_step = state
+    def load_state_dict(self, state: tuple[int, list[Any]]) -> None:
+        self.next_step, gradients = state
+        for parameter, gradient in zip(self.module.parameters(), gradients, strict=True):
+            parameter.grad = gradient
 
 
 class ElasticDDP(DistributedDataParallel):
@@ -90,7 +97,7 @@ class ElasticDDP(DistributedDataParallel):
         self._job = job
         self._sampler = sampler
         self._batches: list[Batch] = []
-        self._counters = _Counters()
+        self._counters = _Counters(module)
         self._places = {id(parameter): place for place, parameter in enumerate(module.parameters())}
         self._buckets: list[tuple[GradBucket, Future[Any]]] = []
         self._gradients = Gradients(job, module, shares_buffers=self.forward_sync_buffers)
@@ -101,6 +108,7 @@ class ElasticDDP(DistributedDataParallel):
             [optimizer, *(each for each in shared if isinstance(each, torch.optim.Optimizer))],
             counters=self._counters,
             options=compared | (sampler._description() if sampler else {}),
+            seek=lambda seconds: not sampler or sampler._seek(*divmod(self._counters.next_step, len(sampler)), seconds),
             shared=[each for each in shared if not isinstance(each, torch.optim.Optimizer)],
             minimum_size=minimum_size,
             # As in DDP, only the older of the two options also keeps a rank's buffers at the start.
@@ -129,9 +137,15 @@ class ElasticDDP(DistributedDataParallel):
         """
         self._catch_up(start)
         progress.report(progress.TRAINING)
-        while self._counters.next_step < stop:
-            yield self.begin_step()
-        progress.report(progress.FINISHED)
+        try:
+            while self._counters.next_step < stop:
+                yield self.begin_step()
+        finally:
+            self._replica.finish()
+
+    def on_one_rank(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Calls a function on the oldest rank, and on the next rank if that rank dies meanwhile. All ranks must call this method."""
+        return _ranks.from_first(self._job, lambda: function(*arguments))
 
     def begin_step(self, *, start: int = 0) -> int:
         """Admits the restarted ranks, compares all ranks, and returns the number of the step that begins.
@@ -167,7 +181,8 @@ class ElasticDDP(DistributedDataParallel):
         self.module.zero_grad()
         with self.no_sync():
             for number in self._gradients.accumulate(count, 1 / count):
-                yield self._batches[number].load()
+                with self._batches[number].seeded():
+                    yield self._batches[number].load()
         for parameter, gradient in earlier.items():
             parameter.grad = gradient if parameter.grad is None else gradient.add_(parameter.grad)
 

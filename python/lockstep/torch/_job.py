@@ -16,6 +16,7 @@ import torch.distributed as dist
 from .. import errors
 from .._operations import run as run_steps
 from ..coordination import Lock
+from ..launching import progress
 from ..processes import _given_settings, join
 from ..teams import Team
 
@@ -34,6 +35,12 @@ def ranks_of(participants: Iterable[str]) -> list[int]:
 def lost(cause: str) -> errors.ParticipantLost:
     advice = "This operation needs all ranks of its group. With `ElasticDDP` it works again in the step in which they are back."
     return errors.ParticipantLost("participantLost", f"{cause} {advice}")
+
+
+def stranded() -> errors.ParticipantLost:
+    """Returns the error of a restarted rank that must not begin the training anew, and tells the launcher."""
+    progress.report(progress.STRANDED)
+    return errors.ParticipantLost("participantLost", "All ranks with the state have died. Restart the job from a checkpoint.")
 
 
 class Job:
@@ -71,6 +78,8 @@ class Job:
             # The zeros let the names sort as the ranks do.
             self._member = join(cluster, f"rank-{rank:03}", size, join_timeout=timeout)
             self.is_late = not self._member.is_founder and self._has_begun()
+            if not self.is_late and Job._count == 1 and progress.is_restart():
+                raise stranded()
             if not self.is_late:
                 self.enter(0)
                 self._founders = self._join("founders", size, timeout)
@@ -99,6 +108,16 @@ class Job:
     def has_live_ranks(self) -> bool:
         """True if an elastic training has begun, which a late rank can join only at a step."""
         return self.is_late and self._exists("live")
+
+    @contextlib.contextmanager
+    def alone(self) -> Iterator[None]:
+        """Keeps the collectives of a `with` statement within this rank."""
+        team = self.live_team
+        self.live_team = None
+        try:
+            yield
+        finally:
+            self.live_team = team
 
     def turn_on_this_host(self) -> Lock:
         return self._member.lock(f"host {socket.gethostname()}", timeout=self.timeout)

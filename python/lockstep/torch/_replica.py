@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import enum
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NoReturn, Protocol, TypeVar
 
 import torch
@@ -12,10 +13,12 @@ import torch
 from .. import errors
 from ..launching import progress
 from . import _checksums, _ranks
-from ._job import Job
+from ._job import Job, ranks_of, stranded
 from ._transfer import SourceLost, transfer
 
 T = TypeVar("T")
+# The longest time for which the other ranks wait while a newcomer skips the data before their step.
+_SEEK_SECONDS = 1
 
 
 class Stateful(Protocol):
@@ -50,6 +53,8 @@ class Replica:
         *,
         counters: Stateful,
         options: dict[str, Any],
+        seek: Callable[[float], bool],
+        prepare: Callable[[Any], None] = lambda _: None,
         shared: Sequence[Stateful] = (),
         minimum_size: int = 1,
         keeps_own_buffers: bool = False,
@@ -59,6 +64,8 @@ class Replica:
         Args:
             counters: The position in the training, which a rank takes from the others and which is not compared.
             options: The values that must be equal on all ranks, by their names in an error.
+            seek: Moves the data to the position of the counters. Returns False if some seconds were not enough.
+            prepare: Gets the state of the counters, before this rank loads any state.
             shared: Further objects, which a newcomer takes from the others and which are compared.
         """
         if any(hasattr(each, "device_mesh") for each in module.parameters()) or any(hasattr(each, "process_group") for each in optimizers):
@@ -67,6 +74,9 @@ class Replica:
         self._module = module
         self._optimizers = optimizers
         self._counters = counters
+        self._seek = seek
+        self._prepare = prepare
+        self._live: set[int] = set()
         self._shared = shared
         self._minimum_size = minimum_size
         self._keeps_own_buffers = keeps_own_buffers
@@ -86,6 +96,27 @@ class Replica:
 
     def join(self) -> None:
         """Joins the other ranks, and takes their state. A restarted rank waits until they begin a step."""
+        self._take_state()
+        while self._has_joined_in_step and not self._seek(_SEEK_SECONDS):
+            assert self._job.live_team
+            self._job.live_team.leave()
+            self._job.live_team = None
+            self._job.is_late = True
+            self._seek(math.inf)
+            self._take_state()
+        progress.report(progress.TRAINING)
+
+    def finish(self) -> None:
+        """Tells the launcher that this rank has left its loop."""
+        self._report_missing()
+        progress.report(progress.FINISHED)
+
+    def _report_missing(self) -> None:
+        if self._job.live_team:
+            for rank in self._live - set(ranks_of(self._job.live_team.participants)):
+                progress.report(f"{progress.LEFT_OUT}{rank}")
+
+    def _take_state(self) -> None:
         team = self._job.live_team or self._job.join_live_ranks(self._minimum_size)
         with self._leaving_on_error():
             self._has_joined_in_step = team.is_newcomer
@@ -95,12 +126,15 @@ class Replica:
             else:
                 self._share_state(_Role.FOUNDER)
                 self._compare_shared("at the start")
-        progress.report(progress.TRAINING)
 
     def begin_step(self, step: int, batches: int | None = None) -> None:
         """Admits the ranks that wait, and compares all ranks. `batches` is a checksum of the step's batches."""
         with self._leaving_on_error():
+            self._report_missing()
+            assert self._job.live_team
+            self._live = set(ranks_of(self._job.live_team.participants))
             has_newcomers = self._has_joined_in_step or self._admit()
+            self._live.update(ranks_of(self._job.live_team.participants))
             self._has_joined_in_step = False
             rates = [group.get("lr") for each in self._optimizers for group in each.param_groups]
             own = {
@@ -145,7 +179,7 @@ class Replica:
             reports = _ranks.gather(job, (role, self._description, job.is_late, job.generation))
             candidates = {rank: description for rank, (its_role, description, *_) in reports.items() if its_role != _Role.NEWCOMER}
             if not candidates:
-                raise errors.ParticipantLost("participantLost", "All ranks with the state have died. Restart the job from a checkpoint.")
+                raise stranded()
             expected = _most_common(list(candidates.values()))
             self._require(self._description, expected, "Rank")
             source = next(rank for rank, description in candidates.items() if description == expected)
@@ -167,7 +201,11 @@ class Replica:
         tensors = {id(each): each.data for each in [*self._module.parameters(), *self._module.buffers()]}
         module = self._module.state_dict(keep_vars=True)
         module.update({name: tensors.get(id(each), each) for name, each in module.items()})
+        places = {id(each): place for place, each in enumerate(self._module.parameters())}
         return {
+            "trainable": [each.requires_grad for each in self._module.parameters()],
+            "modes": [each.training for each in self._module.modules()],
+            "groups": [[[places.get(id(each)) for each in group["params"]] for group in it.param_groups] for it in self._optimizers],
             "module": module,
             # The module's state may lack frozen parameters, and lacks the buffers that are not persistent.
             "parameters": [tensors[id(each)] for each in self._module.parameters()],
@@ -179,7 +217,20 @@ class Replica:
             "steps begun": self._steps_begun,
         }
 
+    def _load_structure(self, state: dict[str, Any]) -> None:
+        """Follows a training that has frozen or unfrozen parts of the model."""
+        parameters = list(self._module.parameters())
+        for parameter, is_trainable in zip(parameters, state["trainable"], strict=True):
+            parameter.requires_grad_(is_trainable)
+        for module, is_training in zip(self._module.modules(), state["modes"], strict=True):
+            module.training = is_training
+        for optimizer, groups in zip(self._optimizers, state["groups"], strict=True):
+            for places in groups[len(optimizer.param_groups) :]:
+                optimizer.add_param_group({"params": [parameters[place] for place in places]})
+
     def _load(self, state: dict[str, Any]) -> None:
+        self._prepare(state["counters"])
+        self._load_structure(state)
         buffers = [each.clone() for each in self._module.buffers()] if self._keeps_own_buffers else state["buffers"]
         self._module.load_state_dict(state["module"], strict=False)
         for own, value in zip([*self._module.parameters(), *self._module.buffers()], state["parameters"] + buffers, strict=True):

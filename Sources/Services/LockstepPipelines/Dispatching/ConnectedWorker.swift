@@ -31,6 +31,8 @@ final class ConnectedWorker {
     /// True if the worker counts against the size of its pool.
     var isRunning: Bool { !batches.isEmpty && phase != .leaving }
 
+    var isStreaming: Bool { batches.contains { $0.requests.contains { $0.stream != nil && !$0.hasEnded } } }
+
     func indexOfBatch(with ticket: UInt64) -> Int? { batches.firstIndex { $0.tickets.contains(ticket) } }
 
     /// Returns the longest time for which the worker has owed some progress. A stream may wait for its caller for any time.

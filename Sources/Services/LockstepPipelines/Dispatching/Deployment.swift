@@ -36,12 +36,17 @@ final class Deployment {
             demand.isMet(by: route.graph) && route.graph.argumentCount == argumentCount
         }
         guard routes.count > 1 else { return routes.first { demand.isMet(by: $0.graph) } }
-        return routes.first { fits($0) && $0.isReady } ?? routes.first { fits($0) && $0.hasProcesses } ?? routes.first(
-            where: fits) ?? routes.first { demand.isMet(by: $0.graph) }
+        let fitting = routes.filter(fits)
+        return Self.best(of: fitting) ?? fitting.first(where: \.hasProcesses) ?? fitting.first
+            ?? routes.first { demand.isMet(by: $0.graph) }
+    }
+
+    private static func best(of routes: [Route]) -> Route? {
+        routes.first { $0.isReady && $0.isWanted } ?? routes.first(where: \.isReady)
     }
 
     /// The route whose figures stand for the pipeline.
-    var serving: Route? { routes.first(where: \.isReady) ?? routes.first }
+    var serving: Route? { Self.best(of: routes) ?? routes.first }
 
     /// Moves the requests that their version can no longer finish, and forgets the versions that have ended.
     func tick(at time: Int64) {

@@ -133,11 +133,14 @@ final class Pool {
     ///
     /// Some errors break a process for good, as an error of a GPU does. Only a worker that has a launcher can be replaced.
     func decideToReplace(_ worker: ConnectedWorker, at time: Int64) -> Bool {
-        let seemsBroken = worker.failuresInRow >= Self.failuresInRowMax
-        let hasReplacedRecently = time < replacedAt + Self.replacementInterval
-        guard worker.launched != nil, seemsBroken, worker.batches.isEmpty, !hasReplacedRecently else { return false }
+        guard isDueForReplacement(worker, at: time), worker.batches.isEmpty else { return false }
         replacedAt = time
         return true
+    }
+
+    private func isDueForReplacement(_ worker: ConnectedWorker, at time: Int64) -> Bool {
+        let seemsBroken = worker.failuresInRow >= Self.failuresInRowMax && !worker.isStreaming
+        return worker.launched != nil && seemsBroken && time >= replacedAt + Self.replacementInterval
     }
 
     // MARK: - Requests
@@ -180,18 +183,24 @@ final class Pool {
     /// Returns an idle worker within the pool's size, or else a running worker that has room, or else a standby worker.
     private func takeWorker(mayGrow: Bool, at time: Int64) -> ConnectedWorker? {
         if running < size, let worker = idle.popLast() { return worker }
-        if options.concurrency > 1, retries.first?.runsAlone != true {
-            let able = workers.values.filter {
-                $0.phase == .asking && (1..<options.concurrency).contains($0.batches.count) && !$0.batches[0].runsAlone
-            }
-            if let worker = able.min(by: { ($0.batches.count, $0.peer) < ($1.batches.count, $1.peer) }) {
-                return worker
-            }
+        if let worker = workerWithRoom(at: time) {
+            // The streams of a worker take turns on one thread, so a standby worker serves a further stream better.
+            guard worker.isStreaming, !idle.isEmpty, size < options.workers.upperBound else { return worker }
+        } else {
+            guard running >= size, mayGrow else { return nil }
         }
-        guard running >= size, mayGrow else { return nil }
         size += 1
         grownAt = time
         return idle.popLast()
+    }
+
+    /// Returns the running worker with the fewest batches that can take a further batch.
+    private func workerWithRoom(at time: Int64) -> ConnectedWorker? {
+        guard options.concurrency > 1, retries.first?.runsAlone != true else { return nil }
+        return workers.values
+            .filter { $0.phase == .asking && (1..<options.concurrency).contains($0.batches.count) }
+            .filter { !$0.batches[0].runsAlone && !isDueForReplacement($0, at: time) }
+            .min { ($0.batches.count, $0.peer) < ($1.batches.count, $1.peer) }
     }
 
     /// Returns the time at which a full pool grows for the requests that wait; nil if no request waits.

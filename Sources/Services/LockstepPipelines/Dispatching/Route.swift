@@ -65,7 +65,7 @@ final class Route {
 
     /// Takes over the options of a graph that has the same stages. A further process does not make its version newer.
     func adopt(_ graph: Graph) {
-        let releaseTime = hasProcesses ? min(self.graph.releaseTime, graph.releaseTime) : graph.releaseTime
+        let releaseTime = isWanted ? min(self.graph.releaseTime, graph.releaseTime) : graph.releaseTime
         self.graph = graph
         self.graph.releaseTime = releaseTime
         for (pool, stage) in zip(pools, graph.stages) { pool.options = stage.options }
@@ -74,6 +74,9 @@ final class Route {
     // MARK: - Versions
 
     var hasProcesses: Bool { !launchers.isEmpty || pools.contains { !$0.workers.isEmpty } }
+
+    /// False if the version has only the workers of launchers that have ended, as it has while it drains after an update.
+    var isWanted: Bool { !launchers.isEmpty || pools.contains { $0.workers.values.contains { $0.launched == nil } } }
 
     /// True if all stages are served. A launcher replaces a dead worker, so that death does not bring an older version back.
     var isReady: Bool { pools.indices.allSatisfy(isServed) }
