@@ -301,7 +301,7 @@ struct DispatcherTests {
         bench.send(.ready, from: 11)
         var restarted = bench.graph
         restarted.releaseTime = 2
-        bench.send(.hello(.launcher(restarted, stages: [], id: 7)), from: 3)
+        bench.send(.hello(.launcher(restarted, stages: [], id: 9)), from: 3)
         bench.submit(3...3)
         #expect(bench.batches == [10: [1], 11: [3]])
         bench.send(.leave, from: 10)
