@@ -41,7 +41,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory '*'
-      # Valkey, PyTorch and kubectl come from conda-forge.
+      # Valkey, Python and Kubernetes come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -18,6 +18,8 @@ package struct Manifest: Sendable, Codable {
     /// The latest deletions, oldest first; nil before the first deletion.
     package internal(set) var deleted: [DeletedHistory]?
 
+    /// The revoked credentials and the removed nodes; nil before the first of them.
+    package var denials: Denials?
     /// The bytes that `LockstepMirror` keeps in the directory of a node, a mirror or a witness.
     package var mirroring: [UInt8]?
     /// True if the mirror of this directory's cluster was promoted, so that the node must not start again.

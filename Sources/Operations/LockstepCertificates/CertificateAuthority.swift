@@ -77,7 +77,9 @@ package struct CertificateAuthority: Sendable {
     // MARK: - Signing
 
     /// Makes the folder that a node needs, with a new key.
-    package func makeNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
+    package func makeNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>, isClient: Bool = false)
+        throws(CertificateProblem)
+    {
         let files = NodeCertificate.Files(in: folder)
         for path in [files.key, files.certificate, files.authority] where CredentialFile(path).exists {
             throw CertificateProblem(
@@ -87,7 +89,7 @@ package struct CertificateAuthority: Sendable {
                 """)
         }
         let key = Self.makeKey()
-        let certificate = try sign(key.publicKey, of: node, valid: valid)
+        let certificate = try sign(key.publicKey, of: node, valid: valid, isClient: isClient)
         try CredentialFile.makeFolder(folder)
         try CredentialFile(files.key).write(key)
         try CredentialFile(files.certificate).write(certificate)
@@ -98,7 +100,10 @@ package struct CertificateAuthority: Sendable {
     package func renewNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
         let files = NodeCertificate.Files(in: folder)
         let key = try CredentialFile(files.key).readKey()
-        let certificate = try sign(key.publicKey, of: node, valid: valid)
+        // A certificate that is missing or damaged is renewed as that of a node.
+        let names = try? CredentialFile(files.certificate).readCertificate().extensions.subjectAlternativeNames
+        let isClient = names?.contains(.uniformResourceIdentifier(NodeIdentity.clientURI)) == true
+        let certificate = try sign(key.publicKey, of: node, valid: valid, isClient: isClient)
         try CredentialFile(files.certificate).write(certificate, isReplacing: true)
         // While the authority changes, the file has both authorities, and must keep them.
         let authorities = CredentialFile(files.authority)
@@ -107,18 +112,19 @@ package struct CertificateAuthority: Sendable {
     }
 
     private func sign(
-        _ nodeKey: Certificate.PublicKey, of node: NodeIdentity, valid: Range<Int>
+        _ nodeKey: Certificate.PublicKey, of node: NodeIdentity, valid: Range<Int>, isClient: Bool
     ) throws(CertificateProblem) -> Certificate {
         do {
             // Another tool may have derived the identifier from the authority's key in another way.
             let ownIdentifier =
                 try certificate.extensions.subjectKeyIdentifier ?? SubjectKeyIdentifier(hash: certificate.publicKey)
+            let uris = isClient ? [node.uri, NodeIdentity.clientURI] : [node.uri]
             let extensions = try Certificate.Extensions {
                 Critical(BasicConstraints.notCertificateAuthority)
                 Critical(KeyUsage(digitalSignature: true))
                 // Each node calls and is called.
                 try ExtendedKeyUsage([.serverAuth, .clientAuth])
-                SubjectAlternativeNames([.uniformResourceIdentifier(node.uri)])
+                SubjectAlternativeNames(uris.map(GeneralName.uniformResourceIdentifier))
                 SubjectKeyIdentifier(hash: nodeKey)
                 AuthorityKeyIdentifier(keyIdentifier: ownIdentifier.keyIdentifier)
             }

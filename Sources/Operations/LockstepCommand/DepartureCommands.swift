@@ -25,7 +25,8 @@ struct DrainCommand: ParsableCommand {
             throw ProgramFailure(
                 "No node \"\(name)\" runs on this host. Drain it on its host, or use `lockstep remove`.")
         }
-        try departure.give(.drain(isForced: departure.force), to: node, advice: "It goes on handing over: see its log.")
+        try departure.give(
+            .drain(isForced: departure.force), to: .local(node), advice: "It goes on handing over: see its log.")
     }
 }
 
@@ -34,27 +35,42 @@ struct RemoveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove a member from the cluster, even if it hangs or is on another host.",
         discussion: """
-            Run this command on the host of another member. The removed member has 2 seconds to leave cleanly. After \
+            Run this command on the host of another member, or with an operator's credentials. The removed member has 2 seconds to leave cleanly. After \
             that it stops, and the majority continues without it. If the remaining members are not a majority, see \
             'lockstep members forget'.
 
-            A removed member is no longer a voter of durable groups. You can also remove a voter whose node has \
+            A removed member is no longer a voter of durable groups, and stays out until 'lockstep admit'. You can also remove a voter whose node has \
             already stopped permanently; the command then only takes it out of the voters.
             """)
 
     @OptionGroup var departure: Departure
 
     func run() throws {
-        let others = try StatusAddress.all(inOne: departure.cluster).filter { $0.node != departure.name }
-        // Any node that answers can take the order, so only the silence of all nodes is an error.
-        guard let node = others.first(where: { (try? NodeOrder.listMembers.give(to: $0)) != nil }) else {
-            throw ProgramFailure(
-                "No member besides \"\(departure.name)\" answers on this host. Run this on another, or use `lockstep drain`."
-            )
-        }
+        let node = try OrderRoute.find(in: departure.cluster, besides: departure.name)
         try departure.give(
             .remove(departure.name, isForced: departure.force), to: node,
             advice: "End its process. If the others are no majority, use `lockstep members forget` then.")
+    }
+}
+
+/// `lockstep admit`: lets a removed node join again.
+struct AdmitCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "admit", abstract: "Let a node join again that 'lockstep remove' has taken out.",
+        discussion:
+            "Run this command on the host of a member, or with an operator's credentials. A node with a new name needs no admission."
+    )
+
+    @Argument(help: "The name of the removed node.")
+    var name: String
+
+    @Option(help: .cluster)
+    var cluster: String?
+
+    func run() throws {
+        let route = try OrderRoute.find(in: cluster)
+        try route.give(.admit(name))
+        Terminal.writeLine("\(name) may join \(route.cluster) again.")
     }
 }
 
@@ -75,9 +91,8 @@ struct Departure: ParsableArguments {
     var timeout = Duration.seconds(60)
 
     /// Gives an order, and waits until the member has left. The error at the timeout ends with `advice`.
-    func give(_ order: NodeOrder, to node: StatusAddress, advice: String) throws {
-        let incarnation: UInt64?
-        do { incarnation = try order.give(to: node)[name] } catch { throw ProgramFailure(error.message) }
+    func give(_ order: NodeOrder, to node: OrderRoute, advice: String) throws {
+        let incarnation = try node.give(order).members[name]
         guard incarnation != nil else { return Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.") }
         let deadline = ContinuousClock.now + timeout
         while !hasLeft(incarnation, asking: node) {
@@ -89,10 +104,11 @@ struct Departure: ParsableArguments {
         Terminal.writeLine("\(name) has left \(node.cluster).")
     }
 
-    private func hasLeft(_ incarnation: UInt64?, asking node: StatusAddress) -> Bool {
+    private func hasLeft(_ incarnation: UInt64?, asking route: OrderRoute) -> Bool {
         // A supervisor may have started the next incarnation already.
         // A node that does not answer is asked again, unless it is the node that has left.
-        if let members = try? NodeOrder.listMembers.give(to: node) { return members[name] != incarnation }
+        if let members = try? route.give(.listMembers).members { return members[name] != incarnation }
+        guard case .local(let node) = route else { return false }
         return node.node == name && !StatusAddress.all().contains(node)
     }
 }

@@ -26,9 +26,9 @@ struct LockstepCommand: AsyncParsableCommand {
         subcommands: [
             StoreCommand.self, MountCommand.self, ServeCommand.self, RunCommand.self, StatusCommand.self,
             MembersCommand.self,
-            DrainCommand.self, RemoveCommand.self, GroupCommand.self,
+            DrainCommand.self, RemoveCommand.self, AdmitCommand.self, GroupCommand.self,
             ShardsCommand.self, SchemaCommand.self, LogCommand.self, MirrorCommand.self, DoctorCommand.self,
-            CertificateCommand.self,
+            SetupCommand.self, CertificateCommand.self, CredentialsCommand.self,
         ]
     )
 }

@@ -51,6 +51,9 @@ package struct Setting: Sendable {
             "The file with the cluster key, with mode 600 or 400. If no key is set, the node uses its user's key."),
         Setting("key", \.key, Formats.key, "The cluster key as text, instead of a key file. It is never printed."),
         Setting(
+            "formerKeyFile", \.key.formerFile, Formats.path.optional,
+            "The file with the former cluster key, which is accepted too while the key changes."),
+        Setting(
             "dataDirectory", \.dataDirectory, Formats.path.optional,
             "The directory for the write-ahead log and the snapshots of durable groups."),
         Setting(

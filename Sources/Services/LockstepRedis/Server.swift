@@ -173,14 +173,16 @@ final class Server {
     func accept(_ channel: any Channel) throws {
         let connection = Connection(channel, of: configuration, replyMemory) { self.noteBuffered($0) }
         try channel.pipeline.syncOperations.addHandler(connection)
-        guard sessions.count < configuration.connectionsMax else {
+        let session = Session(id: connectionCount + 1, connection, self)
+        guard sessions.count < configuration.connectionsMax,
+            !session.isAuthenticated || PortConfiguration.recognize(channel)
+        else {
             statistics.rejectedConnections += 1
             connection.reply.error(CommandError("max number of clients reached"))
             Task { await connection.finish() }
             return
         }
         connectionCount += 1
-        let session = Session(id: connectionCount, connection, self)
         sessions[session.id] = session
         session.begin()
     }

@@ -1,6 +1,6 @@
 import Glibc
 @_spi(Services) import Lockstep
-import LockstepNetwork
+@_spi(Services) import LockstepNetwork
 import NIOCore
 import NIOPosix
 
@@ -15,7 +15,7 @@ public struct PortConfiguration: Sendable {
     /// The PEM files with the server's certificate chain and its private key; nil for no TLS. TLS needs the package trait `TLS`.
     /// New connections use changed files after a few seconds.
     public var tls: (certificateFile: String, keyFile: String)?
-    /// The most connections. The server refuses a further client.
+    /// The most connections. The server refuses a further client, also if all ports together have used up their descriptors.
     public var connectionsMax = 10_000
     /// The most bytes that all connections together may have unprocessed or unsent. Beyond that, the server closes the connection
     /// that has the most. These bytes count towards the node's memory limit, so the server allows at most a quarter of that limit.
@@ -53,6 +53,9 @@ public struct PortConfiguration: Sendable {
     /// The most sockets beyond ``connectionsMax``. A refused client keeps its socket until it has read the reason, and such sockets
     /// must not take the descriptors of the log.
     private static let refusedMax = 32
+
+    /// Notes that a client has logged in, so that strangers cannot displace it. Returns false if the process has no room for the client.
+    package static func recognize(_ channel: any Channel) -> Bool { ConnectionBudget.shared.recognize(channel) }
 
     /// Returns whether a guess is the password. Any guess is right if there is no password.
     package func accepts(password guess: some Collection<UInt8>) -> Bool {
@@ -108,6 +111,7 @@ public struct PortConfiguration: Sendable {
         do {
             return try await bootstrap.listen(at: address) { channel in
                 guard count.value - Self.refusedMax < connectionsMax else { throw ChannelError.ioOnClosedChannel }
+                try ConnectionBudget.shared.admit(channel)
                 count.value += 1
                 channel.closeFuture.whenComplete { _ in count.value -= 1 }
                 try accept(channel)

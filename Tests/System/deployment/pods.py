@@ -1,18 +1,26 @@
-"""Imitates the pods of Samples/Deployment without a container engine."""
+"""Imitates the pods of the Helm chart without a container engine."""
 
 import os
 import re
 import shutil
 
+import yaml
+
 from harness.namespaces import Network
 from harness.ports import get_page
-from harness.processes import run
+from harness.processes import run, run_lockstep
 from harness.programs import ROOT
 from harness.waiting import until
 
-SAMPLE = ROOT / "Samples/Deployment"
+CHART = ROOT / "deploy/chart"
 NAMESPACE = "shop"
 TIMEOUT_SECONDS = 30
+
+
+def render(*values):
+    """Returns the chart's objects by their kinds."""
+    manifest = run("helm template tickets --namespace", NAMESPACE, CHART, "--set", ",".join(["image=tickets:1", *values]))
+    return {item["kind"]: item for item in yaml.safe_load_all(manifest) if item}
 
 
 class StatefulSet:
@@ -23,7 +31,7 @@ class StatefulSet:
         self.folder = folder
         self.processes = processes
         self.network = Network()
-        run(SAMPLE / "make-secrets", folder / "secrets", env={"PATH": f"{folder}/bin:{os.defpath}"})
+        run_lockstep("setup --cluster tickets tickets-0 tickets-1 tickets-2 --out", folder / "secrets")
         (folder / "nsswitch.conf").write_text("hosts: files\n")
         self.pods = [Pod(self, number) for number in range(manifest["spec"]["replicas"])]
 
@@ -58,7 +66,7 @@ class Pod:
         for container in self.spec["initContainers"]:
             assert self._execute(container, container["command"]).wait(TIMEOUT_SECONDS) == 0, f"{self.name} has failed to initialize."
         _tini, _separator, program, *arguments = self.container.get("command", ["tini", "--", "tickets"])
-        self.process = self._execute(self.container, [self.set.folder / "bin" / program, *arguments])
+        self.process = self._execute(self.container, [self.set.folder / "bin" / program, *arguments, *self.container.get("args", [])])
         self.expect("waiting for a name")
         assert not self.passes("readinessProbe"), f"{self.name} is ready outside a cluster."
 
@@ -92,7 +100,7 @@ class Pod:
         return int(self.expect(r"drew ticket (\d+)")[1])
 
     def _environment(self, container):
-        fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE, "spec.nodeName": self.host.name}
+        fields = {"metadata.name": self.name, "spec.nodeName": self.host.name}
         variables = {"PATH": os.environ["PATH"]}
         for item in container["env"]:
             text = item["value"] if "value" in item else fields[item["valueFrom"]["fieldRef"]["fieldPath"]]

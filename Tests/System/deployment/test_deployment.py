@@ -1,4 +1,4 @@
-"""Tries Samples/Deployment without a container engine, as docs/operating/deployment.md describes."""
+"""Tries the Helm chart and the files of `lockstep setup` without a container engine, as docs/operating/deployment.md describes."""
 
 import os
 import shutil
@@ -7,24 +7,19 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import kubernetes_validate
 import pytest
-import yaml
 
-from deployment.pods import SAMPLE, TIMEOUT_SECONDS, StatefulSet
-from harness.processes import print_log_ends, run
-from harness.programs import built, require
-from harness.resp import Connection
+from deployment.pods import TIMEOUT_SECONDS, StatefulSet, render
+from harness.namespaces import Network
+from harness.processes import print_log_ends, run, run_lockstep
+from harness.programs import built
+from harness.resp import Connection, connect_when_serving
 from harness.waiting import until
-
-
-def objects_by_kind(manifest):
-    return {item["kind"]: item for item in yaml.safe_load_all(manifest)}
 
 
 @pytest.fixture
 def objects():
-    return objects_by_kind((SAMPLE / "kubernetes.yaml").read_text())
+    return render("store.enabled=false")
 
 
 @pytest.fixture
@@ -47,9 +42,7 @@ def folder(option):
     os.umask(former_mask)
 
 
-def test_the_manifest_is_valid_and_lets_pods_find_each_other(objects):
-    for item in objects.values():
-        kubernetes_validate.validate(item, "1.34", strict=True)
+def test_the_chart_lets_pods_find_each_other(objects):
     service = objects["Service"]
     pods = objects["StatefulSet"]["spec"]
     assert pods["podManagementPolicy"] == "Parallel", "The first pod would wait for the second for ever."
@@ -60,8 +53,8 @@ def test_the_manifest_is_valid_and_lets_pods_find_each_other(objects):
 
 
 def test_systemd_accepts_the_unit(folder):
-    unit = folder / "tickets.service"
-    unit.write_text((SAMPLE / "systemd" / unit.name).read_text().replace("/usr/local/bin", f"{folder}/bin"))
+    run_lockstep(f"setup --cluster tickets --out {folder}/files --program {folder}/bin/tickets a")
+    unit = folder / "files/nodes/a/lockstep-tickets.service"
     result = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True)
     assert result.returncode == 0, result.stderr
     # An unknown key is only a warning.
@@ -69,7 +62,8 @@ def test_systemd_accepts_the_unit(folder):
 
 
 def test_a_node_accepts_the_settings_of_the_unit_and_ends_for_good_at_a_wrong_one(folder):
-    settings = {"LOCKSTEP_SETTINGS_FILE": SAMPLE / "systemd/tickets.env", "LOCKSTEP_STALL_TIMEOUT": "0s"}
+    run_lockstep(f"setup --cluster tickets --out {folder}/files a")
+    settings = {"LOCKSTEP_SETTINGS_FILE": folder / "files/nodes/a/settings", "LOCKSTEP_STALL_TIMEOUT": "0s"}
     result = subprocess.run([folder / "bin/tickets"], env=settings, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
     assert "LOCKSTEP_STALL_TIMEOUT is 0" in result.stderr
     assert result.returncode == os.EX_CONFIG
@@ -111,18 +105,33 @@ def test_pods_draw_each_ticket_once_through_a_rolling_update_and_a_crash_of_all(
 
 
 @pytest.mark.isolated
-def test_the_kustomization_turns_the_pods_into_a_store(objects, folder, processes):
-    require("kubectl")
-    changed = objects_by_kind(run("kubectl kustomize", SAMPLE))
-    [container] = changed["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-    stateful_set = StatefulSet(objects["StatefulSet"], folder, processes)
+def test_the_installers_start_a_store_on_three_hosts(folder, processes):
+    network = Network()
+    hosts = [network.add_host(name) for name in "abc"]
+    run_lockstep(f"setup --cluster shop --out {folder}/files", *(f"{host.name}={host.address}" for host in hosts))
+    # This script stands for systemd, and runs the unit's command with its user and its settings.
+    (folder / "bin/systemctl").write_text("""#!/bin/sh
+        unit=/etc/systemd/system/$3.service
+        value() { sed -n "s/^$1=//p" "$unit"; }
+        exec setpriv --reuid "$(value User)" env "$(value Environment)" $(value ExecStart)""")
+    (folder / "bin/systemctl").chmod(0o755)
+    steps = "mount -t tmpfs none /var/lib; cp -a /etc /var/lib; mount --bind /var/lib/etc /etc; exec sh $0/install"
+    for host in hosts:
+        command = host.command("sh", "-ec", steps, folder / "files/nodes" / host.name, has_own_mounts=True)
+        processes.start(command, {"PATH": f"{folder}/bin:/usr/sbin:/usr/bin"}, log=folder / f"{host.name}.log", cwd="/")
+    for count, host in enumerate(hosts, 1):
+        assert connect_when_serving(6379, host.address, (folder / "files/secret/password").read_text())("INCR", "a") == count
+
+
+@pytest.mark.isolated
+def test_the_pods_run_the_store_by_default(folder, processes):
+    stateful_set = StatefulSet(render()["StatefulSet"], folder, processes)
     stateful_set.publish([])
     for pod in stateful_set.pods:
-        pod.container = container
         pod.start()
     stateful_set.publish(stateful_set.pods)
     for count, pod in enumerate(stateful_set.pods, 1):
-        pod.expect("accepts Redis clients")
+        pod.expect("accepts Redis clients.* and Kafka clients")
         pod.wait_for("readinessProbe")
         client = Connection(6379, pod.host.address)
         client.socket.settimeout(TIMEOUT_SECONDS)

@@ -10,7 +10,7 @@ from harness.processes import Process, end_together, run
 from harness.programs import ROOT, built, require
 from harness.waiting import until
 
-ALERTS = ROOT / "Samples/Deployment/monitoring/alerts.yml"
+ALERTS = ROOT / "deploy/chart/monitoring/alerts.yml"
 DASHBOARD = ALERTS.with_name("dashboard.json")
 PAGE = ROOT / "docs/operating/monitoring.md"
 

@@ -56,6 +56,11 @@ public final class Client: Sendable {
     /// Returns the credentials for direct connections to members and to other clients.
     public func channelCredentials() throws -> ChannelCredentials {
         guard let credentials = core.credentials, !core.orders.isClosed else { throw ClientOrders.closed }
+        // The processes of a pipeline can run code in each other, and so could read a member's key.
+        guard credentials.key.grant == nil else {
+            throw LockstepError(
+                .notPermitted, "An issued key opens no channels. Use the cluster key, or call the pipeline over HTTP.")
+        }
         return credentials
     }
 
@@ -96,7 +101,7 @@ package final class ClientCore: Sendable {
             configuration.seeds.isEmpty
             ? try? StreamCaller(.plaintext, of: identity, logger: logger)
             : try StreamCaller(configuration.security, of: identity, logger: logger)
-        let key = try configuration.key.load()
+        let key = try configuration.key.loadForClient()
         let loop = try ClientLoop(configuration, key, logger) { address throws(RendezvousError) in
             try caller?.connect(to: address, for: .clients)
         }

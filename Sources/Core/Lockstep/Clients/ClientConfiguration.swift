@@ -9,7 +9,7 @@ public struct ClientConfiguration: Sendable, Hashable {
     public var cluster: String
     /// The client's name, for logs, and for its certificate: it need not be unique.
     public var name = "client"
-    /// The key shared by all nodes and clients of the cluster.
+    /// A key from `lockstep credentials issue`, or the cluster key itself.
     public var key = ClusterKey.ofThisUser
     /// The addresses of any members on other hosts. The client learns of the other members from one that it reaches.
     /// Members of this host that share memory are found by the cluster's name.

@@ -476,7 +476,8 @@ package final class ClientLoop: SocketLoop {
             for session in sessions where session.key == key && session.watchLink === link {
                 session.changes.take(cursor, bytes)
             }
-        case .reject(_, let sentence):
+        case .reject(let code, let sentence):
+            if code == .revoked { problem = LockstepError(.invalidConfiguration, sentence) }
             problem = problem ?? LockstepError(.rendezvousFailed, sentence)
             close(link, sentence, isOrderly: true)
         case .pong: break

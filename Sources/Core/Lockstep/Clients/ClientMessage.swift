@@ -28,6 +28,9 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     /// Asks whether the other side is there.
     case ping
     case pong
+    /// An operator's order, of which a connection carries one.
+    case order(NodeOrder)
+    case orderAnswer(NodeOrder.Answer)
 }
 
 extension ClientMessage: ControlMessage {
@@ -39,7 +42,7 @@ extension ClientMessage: ControlMessage {
         case .request(let number, let request): request.orderedSession?.nonce ?? number
         case .answer(let number, _), .refusal(let number, _, _), .said(let number, _, _, _): number
         case .change(let session, _, _): session.nonce
-        case .handshake, .hello, .reject, .members, .replicas, .unwatch, .ping, .pong: 0
+        case .handshake, .hello, .reject, .members, .replicas, .unwatch, .ping, .pong, .order, .orderAnswer: 0
         }
     }
 
@@ -59,7 +62,8 @@ extension ClientMessage: ControlMessage {
         case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence
         case .said(_, let rank, let node, let outcome):
             (0..<ControlLimit.membersMax).contains(rank) && node.isValid && outcome.isValid
-        case .change, .unwatch, .ping, .pong: true
+        case .order(let order): order.mayBeRemote
+        case .change, .unwatch, .ping, .pong, .orderAnswer: true
         }
     }
 }

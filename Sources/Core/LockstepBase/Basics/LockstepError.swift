@@ -119,6 +119,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let sessionExpired = Code("sessionExpired")
         /// The group has as many sessions of clients as it can keep.
         public static let tooManyClients = Code("tooManyClients")
+        /// The client's credentials do not allow the call, which was not executed.
+        public static let notPermitted = Code("notPermitted")
         /// The node is at its memory limit, or too many calls wait already. The call was not executed.
         public static let overloaded = Code("overloaded")
         /// The client is closed. The call was not executed.

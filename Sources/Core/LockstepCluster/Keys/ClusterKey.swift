@@ -7,6 +7,8 @@
 ///
 /// A node with another key is refused, and finds out itself: it throws ``LockstepError/Code/invalidConfiguration``, the
 /// member's log records the rejection, and the cluster goes on. The key itself is never sent.
+///
+/// Give a client a key from `lockstep credentials issue` instead. Such a key starts no member, and can be revoked.
 public struct ClusterKey: Sendable, Hashable {
     private enum Source: Sendable, Hashable {
         case ofThisUser
@@ -19,6 +21,9 @@ public struct ClusterKey: Sendable, Hashable {
 
     private let source: Source
 
+    /// The file with the former cluster key, which is accepted too. Set it only while you change the key, one node at a time.
+    public var formerFile: String?
+
     /// 32 random bytes, made on first use, in a file that its owner alone can read: `lockstep/key` in `$XDG_STATE_HOME`
     /// or, without that, in `~/.local/state`. So all nodes of one user on one host have the same key.
     public static let ofThisUser = ClusterKey(source: .ofThisUser)
@@ -30,14 +35,38 @@ public struct ClusterKey: Sendable, Hashable {
     /// A key of the given bytes: 16 to 1024, random.
     public static func secret(_ bytes: [UInt8]) -> ClusterKey { ClusterKey(source: .secret(bytes)) }
 
-    /// Finds the key.
+    /// Finds the cluster key.
     ///
-    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if it cannot be read or made, may be known to others, or
-    ///   is of the wrong size.
+    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if it cannot be read or made, may be known to others,
+    ///   is of the wrong size, or is only an issued key.
     package func load() throws(LockstepError) -> SecretKey {
+        let key = try loadForClient()
+        guard let grant = key.grant else { return key }
+        throw LockstepError(
+            .invalidConfiguration,
+            "This process needs the cluster key, but \(self) was issued to the \(grant.role.rawValue) \"\(grant.name)\"."
+        )
+    }
+
+    /// Finds the cluster key or an issued key.
+    package func loadForClient() throws(LockstepError) -> SecretKey {
+        guard var key = SecretKey(contents: try read()) else {
+            throw LockstepError(.invalidConfiguration, "A part of \(self) is missing. Copy the issued key again.")
+        }
+        guard let formerFile else { return key }
+        guard key.grant == nil else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "An issued key has no former key, because the members accept both. Leave the former key out.")
+        }
+        key.formerBytes = try ClusterKey.file(formerFile).load().bytes
+        return key
+    }
+
+    private func read() throws(LockstepError) -> [UInt8] {
         switch source {
-        case .ofThisUser: return SecretKey(try KeyFile.ofThisUser().readOrMake())
-        case .file(let path): return SecretKey(try KeyFile(path: path, sizes: Self.sizes).read())
+        case .ofThisUser: return try KeyFile.ofThisUser().readOrMake()
+        case .file(let path): return try KeyFile(path: path, sizes: Self.sizes).read()
         case .secret(let bytes):
             guard Self.sizes.contains(bytes.count) else {
                 throw LockstepError(
@@ -48,7 +77,7 @@ public struct ClusterKey: Sendable, Hashable {
                     """
                 )
             }
-            return SecretKey(bytes)
+            return bytes
         }
     }
 }

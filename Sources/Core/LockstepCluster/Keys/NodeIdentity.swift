@@ -1,6 +1,8 @@
 /// The cluster and node name that a certificate is issued for.
 package struct NodeIdentity: Sendable, Hashable {
     private static let scheme = "lockstep://"
+    /// The further alternative name of a certificate with which a process may call members, but not pose as a member.
+    package static let clientURI = "lockstep-role:client"
 
     package let cluster: String
     package let name: String

@@ -16,7 +16,11 @@ package struct Handshake {
 
     let role: Role
     private let address: String
-    private let key: SecretKey
+    private let acceptsIssuedKeys: Bool
+    /// The keys that the other end may prove, the preferred key first.
+    private var keys: [SecretKey]
+    /// The caller's rights, if it has an issued key. They count only once ``isProven`` is true.
+    package private(set) var grant: Grant?
     private let own: [UInt8]
     private var other: [UInt8]?
     /// True once the other end has proved that it knows the key.
@@ -24,11 +28,17 @@ package struct Handshake {
 
     /// - Parameters:
     ///   - address: The address at which the caller has reached the called end.
+    ///   - acceptsIssuedKeys: True only at a called end that enforces ``grant``.
     ///   - nonce: Never used twice; tests give one.
-    package init(as role: Role, at address: String, key: SecretKey, nonce: [UInt8] = Self.makeNonce()) {
+    package init(
+        as role: Role, at address: String, key: SecretKey, acceptsIssuedKeys: Bool = false,
+        nonce: [UInt8] = Self.makeNonce()
+    ) {
         self.role = role
         self.address = address
-        self.key = key
+        self.acceptsIssuedKeys = acceptsIssuedKeys
+        keys = key.accepted
+        grant = key.grant
         own = nonce
     }
 
@@ -38,7 +48,9 @@ package struct Handshake {
     }
 
     /// The caller's first message.
-    var greeting: HandshakeMessage { .greeting(nonce: own) }
+    var greeting: HandshakeMessage {
+        grant.map { .grantedGreeting(nonce: own, grant: $0.description) } ?? .greeting(nonce: own)
+    }
 
     /// Takes the other's next message, and returns the reply, if any.
     ///
@@ -49,6 +61,11 @@ package struct Handshake {
         case (.called, .greeting(let nonce), nil):
             other = nonce
             return .answer(nonce: own, proof: proof(of: .called))
+        case (.called, .grantedGreeting(let nonce, let text), nil):
+            guard acceptsIssuedKeys, let grant = Grant(text) else { throw .otherKey }
+            self.grant = grant
+            keys = keys.map { $0.issuing(grant) }
+            return try take(.greeting(nonce: nonce))
         case (.caller, .answer(let nonce, let proof), nil):
             other = nonce
             try check(proof, of: .called)
@@ -64,11 +81,18 @@ package struct Handshake {
     }
 
     private func proof(of signer: Role) -> [UInt8] {
-        key.code(of: signed(by: signer))
+        keys.flatMap { $0.code(of: signed(by: signer)) }
     }
 
     private mutating func check(_ proof: [UInt8], of signer: Role) throws(ControlError) {
-        guard key.isValid(proof, of: signed(by: signer)) else { throw .otherKey }
+        let codes = [proof.prefix(Self.proofBytes), proof.dropFirst(Self.proofBytes)].map { Array($0) }.filter {
+            !$0.isEmpty
+        }
+        let message = signed(by: signer)
+        guard let common = keys.first(where: { key in codes.contains { key.isValid($0, of: message) } }) else {
+            throw .otherKey
+        }
+        keys = [common]
         isProven = true
     }
 

@@ -53,7 +53,7 @@ extension RendezvousError {
             case .expected: .expectedMismatch(detail: sentence)
             case .otherUser: .otherUser(detail: sentence)
             case .otherKey: .otherKey(detail: sentence)
-            case .version, .malformed, .cluster, .tooMany, .crossed, .refused: .rejected(sentence)
+            case .version, .malformed, .cluster, .tooMany, .crossed, .refused, .revoked: .rejected(sentence)
             }
     }
 }

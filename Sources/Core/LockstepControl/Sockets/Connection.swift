@@ -27,7 +27,7 @@ package final class Connection<Message: ControlMessage> {
 
     /// Nil once the connection is closed.
     package private(set) var socket: (any ControlSocket)?
-    private(set) var handshake: Handshake
+    package private(set) var handshake: Handshake
     /// The peer's process ID; 0 on another host.
     let process: Int32
     /// The number of the connection in its ``SocketSet``, which never uses one twice.
@@ -169,7 +169,12 @@ extension Connection {
             if error == .otherKey, handshake.role == .caller { _ = send(.handshake(.disagreement)) }
             throw error
         }
-        return handshake.role == .caller ? .proven : nil
+        guard handshake.role == .called else { return .proven }
+        guard handshake.isProven, socket?.recognize() == false else { return nil }
+        _ = send(
+            .reject(
+                .tooMany, sentence: "A member has no descriptors for further clients. Raise its limit of open files."))
+        return .end(nil)
     }
 
     /// Returns the message that a part completes; nil if more parts follow.

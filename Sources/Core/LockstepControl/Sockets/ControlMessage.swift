@@ -68,4 +68,6 @@ package enum RejectCode: UInt8, Codable {
     case crossed
     /// Any other reason, which the sentence gives.
     case refused
+    /// An operator has revoked the credentials.
+    case revoked
 }

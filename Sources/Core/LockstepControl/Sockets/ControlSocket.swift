@@ -26,6 +26,8 @@ package protocol ControlSocket {
     /// False if the other end has shown that it is a node of another name. Not every connection can tell.
     func mayBe(_ node: String) -> Bool
 
+    /// Notes that the caller has proved its key. Returns false if this process has no room to keep the connection.
+    func recognize() -> Bool
     /// The reason why the connection has ended, if it is a problem that must be fixed.
     var problem: String? { get }
 }
@@ -35,6 +37,7 @@ extension ControlSocket {
 
     package func mayBe(_ node: String) -> Bool { true }
 
+    package func recognize() -> Bool { true }
     package var problem: String? { nil }
 }
 

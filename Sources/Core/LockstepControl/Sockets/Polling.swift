@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 
 /// Sleeps until one of the descriptors is ready or the deadline passes. An interruption counts as waking.
-func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
+package func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
     let count = poll(&polled, nfds_t(polled.count), milliseconds(until: deadline))
     if count < 0 {
         // Out of kernel memory is the only other cause: it must not become a busy loop.

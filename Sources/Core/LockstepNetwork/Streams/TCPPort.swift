@@ -20,12 +20,12 @@ final class TCPPort: StreamPort {
         at address: NodeAddress, _ security: StreamSecurity, limits: StreamLimits = StreamLimits(), logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws {
-        let strangers = Strangers(logger)
+        let refusals = Refusals(logger)
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelOption(.autoRead, value: false)
         do {
             (port, self.address) = try await bootstrap.listen(at: address) {
-                try Self.admit($0, security, limits, strangers, take)
+                try Self.admit($0, security, limits, refusals, take)
             }
         } catch let error where !(error is CancellationError) {
             // The parser fails for a host name, which is no mistake.
@@ -46,11 +46,10 @@ final class TCPPort: StreamPort {
     func close() { port.close(promise: nil) }
 
     private static func admit(
-        _ channel: any Channel, _ security: StreamSecurity, _ limits: StreamLimits, _ strangers: Strangers,
+        _ channel: any Channel, _ security: StreamSecurity, _ limits: StreamLimits, _ refusals: Refusals,
         _ take: @escaping (IncomingStream) -> Bool
     ) throws {
-        strangers.add(channel)
-        channel.closeFuture.whenComplete { _ in strangers.remove(channel) }
+        try ConnectionBudget.shared.admit(channel, descriptors: TCPSocket.descriptorCount)
         try channel.setConnectionOptions()
         let socket = try TCPSocket()
         let whom = "process at \(channel.remoteAddress.map(NodeAddress.init)?.description ?? "an address unknown")"
@@ -59,25 +58,28 @@ final class TCPPort: StreamPort {
                 let gate = try TLSGate(as: .server, credentials, whom: whom, expecting: nil) { [weak socket] names in
                     socket?.note(names: names)
                 } onProblem: {
-                    strangers.note($0)
+                    refusals.note($0)
                 }
                 try gate.install(on: channel)
             }
         #endif
+        let silence = channel.eventLoop.scheduleTask(in: .nanoseconds(ControlLimit.silenceNanoseconds)) {
+            channel.close(promise: nil)
+        }
+        channel.closeFuture.whenComplete { _ in silence.cancel() }
         let handler = MessageHandler(socket) { [weak channel] bytes in
-            guard let channel, strangers.remove(channel), let purpose = StreamPurpose(rawValue: bytes[0]) else {
+            guard let channel, let purpose = StreamPurpose(rawValue: bytes[0]) else {
                 return false
             }
+            silence.cancel()
+            socket.purpose = purpose
             if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
             return take(IncomingStream(socket: socket, purpose: purpose))
         } onProblem: {
-            strangers.note("The \(whom) \($0)")
+            refusals.note("The \(whom) \($0)")
         }
         try channel.pipeline.syncOperations.addHandler(handler)
         socket.begin(on: channel)
-        channel.eventLoop.scheduleTask(in: .nanoseconds(ControlLimit.silenceNanoseconds)) {
-            if strangers.remove(channel) { channel.close(promise: nil) }
-        }
     }
 }
 
@@ -120,35 +122,11 @@ extension ServerBootstrap {
     }
 }
 
-/// Keeps the connections that have not stated their purpose, and reports their errors.
-private final class Strangers: Sendable {
-    private let channels = Mutex<[any Channel]>([])
+/// Logs why connections were refused, from any thread.
+private final class Refusals: Sendable {
     private let rejections: Mutex<RejectionLog>
 
     init(_ logger: Logger) { rejections = Mutex(RejectionLog(logger)) }
-
-    /// Adds a connection. At the limit it closes the oldest, so that silent connections cannot keep others out.
-    func add(_ channel: any Channel) {
-        let oldest = channels.withLock { channels in
-            channels.append(channel)
-            return channels.count > ControlLimit.connectionsMax ? channels.removeFirst() : nil
-        }
-        guard let oldest else { return }
-        note(
-            "Over \(ControlLimit.connectionsMax) connections have not stated their purpose. Look for the process that opens them."
-        )
-        oldest.close(promise: nil)
-    }
-
-    /// Returns false if the connection was removed before.
-    @discardableResult
-    func remove(_ channel: any Channel) -> Bool {
-        channels.withLock { channels in
-            guard let place = channels.firstIndex(where: { $0 === channel }) else { return false }
-            channels.remove(at: place)
-            return true
-        }
-    }
 
     func note(_ sentence: String) { rejections.withLock { $0.note(because: sentence) } }
 }

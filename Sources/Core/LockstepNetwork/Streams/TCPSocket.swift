@@ -11,6 +11,9 @@ final class TCPSocket: StreamSocket {
     /// The time that the other side may take to read the last messages.
     private static let lastWordsMax = TimeAmount.seconds(1)
 
+    /// The socket itself, and the two ends of the pipe that wakes the polling thread.
+    static let descriptorCount = 3
+
     private struct State {
         var channel: (any Channel)?
         /// The channels that try to connect, until one of them has.
@@ -29,6 +32,7 @@ final class TCPSocket: StreamSocket {
         var problem: String?
         /// The names that the other side has shown a certificate for; nil if it has shown none.
         var names: Set<String>?
+        var purpose: StreamPurpose?
         /// The closure that takes the connection over from this socket.
         var successor: (@Sendable (any Channel) -> Void)?
     }
@@ -54,6 +58,17 @@ final class TCPSocket: StreamSocket {
     func mayBe(_ node: String) -> Bool { state.withLock { $0.names?.contains(node) ?? true } }
 
     var problem: String? { state.withLock(\.problem) }
+
+    func recognize() -> Bool {
+        guard let channel = state.withLock(\.channel) else { return true }
+        return ConnectionBudget.shared.recognize(channel, isMember: purpose != .clients && purpose != .channels)
+    }
+
+    /// The purpose that an incoming connection has stated.
+    var purpose: StreamPurpose? {
+        get { state.withLock(\.purpose) }
+        set { state.withLock { $0.purpose = newValue } }
+    }
 
     var unreadBytes: Int { state.withLock(\.inboxBytes) }
 

@@ -18,6 +18,13 @@
             }
         }
 
+        /// True if the certificate was issued to a client or an operator.
+        var isOfClient: Bool {
+            certificate._subjectAlternativeNames().contains {
+                $0.nameType == .uri && $0.contents.elementsEqual(NodeIdentity.clientURI.utf8)
+            }
+        }
+
         /// The validity period, in seconds since 1970.
         var validFrom: Int { certificate.notValidBefore }
         var validUntil: Int { certificate.notValidAfter }

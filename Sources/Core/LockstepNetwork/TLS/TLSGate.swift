@@ -9,6 +9,7 @@
         typealias InboundIn = ByteBuffer
         typealias InboundOut = ByteBuffer
 
+        private let role: TLSSession.Role
         private let session: TLSSession
         private let credentials: TLSCredentials
         /// The description of the other side in error messages.
@@ -31,6 +32,7 @@
         ) throws {
             session = try TLSSession(credentials.context, as: role)
             self.credentials = credentials
+            self.role = role
             self.whom = whom
             self.expected = expected
             self.onOpen = onOpen
@@ -77,6 +79,11 @@
             self.onOpen = nil
             if let problem = credentials.problem(of: peer, expecting: expected, whom: whom) {
                 onProblem(problem)
+                return context.close(promise: nil)
+            }
+            // Otherwise a client on the path could pass the handshake of the key on to a member, and take the connection over.
+            if role == .client, peer.isOfClient {
+                onProblem("The \(whom) has the certificate of a client. Give it one from `lockstep certificate node`.")
                 return context.close(promise: nil)
             }
             isOpen = true

@@ -393,7 +393,7 @@ package final class SimulatedMember: @unchecked Sendable {
         let listener = SimulatedListener(waiting: try OrderQueue())
         let loop = try ClientServerLoop(
             ClientRequestHandler(node: present.view.me.name, registry: registry), cluster: Self.cluster, Self.key,
-            [listener], Self.logger)
+            .clusterKeyOnly, [listener], Self.logger)
         loop.follow(.majority(hasMajority))
         return (listener, loop)
     }

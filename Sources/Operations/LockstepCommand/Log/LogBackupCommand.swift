@@ -49,6 +49,7 @@ struct LogBackupCommand: ParsableCommand {
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)
                 var manifest = Manifest(owner: owner, identity: .random(in: 1 ... .max))
+                manifest.denials = source.manifest.denials?.revocations
                 manifest.backupTime = lockstep_realtime_ns()
                 manifest.incompleteGroups = source.manifest.groupsNotHeld
                 try copy.fill(from: source, as: manifest, coding: .wire)

@@ -55,7 +55,8 @@ struct LogRestoreCommand: ParsableCommand {
                 "\"\(backup)\" is a data directory. Make a backup of it with `lockstep log backup`, and restore that.")
         }
         let origin = id ?? .random(in: 1 ... .max)
-        let manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
+        var manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
+        manifest.denials = source.manifest.denials
         try LogCommand.copy(to: to) { copy in
             try copy.fill(from: source, as: manifest, coding: .wire) { group, history in
                 history.restore(as: origin, isComplete: source.manifest.incompleteGroups?.contains(group) != true)

@@ -195,7 +195,7 @@ struct StoreRunCommand: AsyncParsableCommand {
             throw ProgramFailure(
                 "\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
         }
-        let openFilesMax = OpenFiles.raiseLimit()
+        OpenFiles.raiseLimit()
         let configuration = try nodeConfiguration()
         let node = try await Node.join(configuration, logger: .ofCommand(configuration.name))
         guard configuration.role != .witness else { return try await node.run() }
@@ -208,8 +208,6 @@ struct StoreRunCommand: AsyncParsableCommand {
         let streams = kafkaPort == nil ? nil : try await node.streams(shards: shards, replicas: replicas)
         let files = try await hostFiles(on: node)
         var settings = server
-        settings.connectionsMax = min(
-            server.connectionsMax, openFilesMax / 8 * (streams == nil ? 6 : 3))
         // Each server hosts a group and then waits for its data, which must not delay the other server's group.
         let authorizer = StoreAuthorizer()
         let opening = Task { [settings] in

@@ -20,6 +20,8 @@ struct Report: Codable, Sendable {
     var removed: [String] = []
     /// All deleted histories that the cluster remembers; nil if that list has not changed.
     var deleted: [DeletedHistory]?
+    /// The revoked credentials, which a promotion must keep; nil if they have not changed.
+    var revocations: Denials?
     /// The approximate bytes that the member has yet to send.
     var backlogBytes = 0
 }

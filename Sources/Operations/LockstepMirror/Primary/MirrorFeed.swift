@@ -36,6 +36,7 @@ final class MirrorFeed {
         /// The state that the reports so far have told the mirror. The next report has only the changes.
         var reportedGroups: [String: LogStatus] = [:]
         var reportedDeletions: Set<DeletedHistory> = []
+        var reportedDenials: Denials?
 
         init(_ link: MirrorLink, _ greeting: Greeting, _ node: any PrimaryNode) {
             self.link = link
@@ -322,6 +323,9 @@ final class MirrorFeed {
         mirror.reportedGroups = groups
         if survey.deleted != mirror.reportedDeletions { report.deleted = Array(survey.deleted) }
         mirror.reportedDeletions = survey.deleted
+        let denials = node.manifest.denials
+        if denials != mirror.reportedDenials { report.revocations = denials?.revocations }
+        mirror.reportedDenials = denials
 
         mirror.shipper.note(survey.held)
         report.isCurrent = true

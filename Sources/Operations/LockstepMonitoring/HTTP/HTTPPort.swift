@@ -1,5 +1,5 @@
 import Lockstep
-import LockstepNetwork
+@_spi(Services) import LockstepNetwork
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -38,6 +38,7 @@ final class HTTPPort: MonitoringPort {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
         do {
             (port, self.address) = try await bootstrap.listen(at: address) { channel in
+                try ConnectionBudget.shared.admit(channel)
                 let exchange = HTTPExchange(respond)
                 Self.admit((channel, exchange), among: open)
                 try channel.pipeline.syncOperations.configureHTTPServerPipeline()

@@ -67,8 +67,14 @@ final class Session {
             [channel = connection.channel] in
             channel.close(promise: nil)
         }
+        defer { loginTimer.cancel() }
+        var isRecognized = false
         while true {
-            if isAuthenticated { loginTimer.cancel() }
+            if isAuthenticated, !isRecognized {
+                guard PortConfiguration.recognize(connection.channel) else { return }
+                isRecognized = true
+                loginTimer.cancel()
+            }
             let bytesMax = isAuthenticated ? Self.requestBytesMax : Self.loginBytesMax
             var frames = await connection.receive(bytesMax: bytesMax)[...]
             guard !frames.isEmpty else { return }

@@ -63,6 +63,9 @@ extension Session {
                 of: String(summary.dropLast()))
             throw CommandError(code: "WRONGPASS", "invalid username-password pair or user is disabled.")
         }
+        guard PortConfiguration.recognize(connection.channel) else {
+            throw CommandError("max number of clients reached")
+        }
         isAuthenticated = true
         userName = name
         applyRights()

@@ -12,7 +12,8 @@ final class ClientServer: Sendable {
 
     /// Serves until ``stop()``, and tells clients of the views, and whether this node has a majority.
     init(
-        _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<ClusterView>,
+        _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ authority: ClientAuthority,
+        _ views: AsyncStream<ClusterView>,
         majority: AsyncStream<Bool>, comingIn streams: StreamQueue?, logger: Logger
     ) throws {
         var listeners: [any ControlListener] = []
@@ -26,7 +27,7 @@ final class ClientServer: Sendable {
         }
         let loop = try ClientServerLoop(
             ClientRequestHandler(node: configuration.name, registry: registry), cluster: configuration.cluster,
-            try configuration.key.load(), listeners, logger)
+            try configuration.key.load(), authority, listeners, logger)
         orders = loop.sockets.orders
         thread = try loop.start(thread: "lockstep-client")
         watching = [
@@ -37,6 +38,9 @@ final class ClientServer: Sendable {
 
     /// Returns the fill of the server's tables; nil if its thread is busy or has ended.
     func resources() async -> [ResourceUse]? { await orders.askForResources { .count($0) } }
+
+    /// Ends the connections whose credentials are revoked.
+    func dismissRevoked() { orders.give(.dismissRevoked) }
 
     /// Refuses new requests, and returns a reply that is answered once all earlier requests are.
     func drain() -> PendingReply {
@@ -59,8 +63,12 @@ final class ClientServer: Sendable {
 /// A member's connection with a client.
 package final class ClientGuest: SocketLink {
     package let connection: Connection<ClientMessage>
-    /// True once the client has introduced itself.
-    var isKnown = false
+    /// The name with which the client has introduced itself.
+    var name: String?
+    var isKnown: Bool { name != nil }
+    /// The client's rights; nil if it has the cluster key.
+    var grant: Grant? { connection.handshake.grant }
+    var hasGivenOrder = false
     var unanswered = 0
     /// The size of the client's largest recent result.
     var usualResultBytes = 0

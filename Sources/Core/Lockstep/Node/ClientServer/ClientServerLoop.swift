@@ -13,6 +13,7 @@ package final class ClientServerLoop: SocketLoop {
         /// A request for the fill of the tables.
         case count(PendingReply)
         case view
+        case dismissRevoked
         /// This node has lost or regained the majority of its view.
         case majority(Bool)
         /// Refuses new requests, and answers the reply once all earlier requests are answered.
@@ -32,6 +33,7 @@ package final class ClientServerLoop: SocketLoop {
     private let handler: ClientRequestHandler
     private let cluster: String
     private let key: SecretKey
+    private let authority: ClientAuthority
     /// Nil until the node begins to leave.
     private var drained: PendingReply?
     private var hasMajority = true
@@ -40,19 +42,21 @@ package final class ClientServerLoop: SocketLoop {
     private var valueLimit: ValueLimit { handler.registry.parts.limit }
 
     package init(
-        _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
+        _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ authority: ClientAuthority,
+        _ listeners: [any ControlListener],
         _ logger: Logger
     ) throws(RendezvousError) {
         self.handler = handler
         self.cluster = cluster
         self.key = key
+        self.authority = authority
         sockets = try SocketSet(of: handler.node, in: cluster, listeners: listeners, logger: logger)
     }
 
     package func accept(_ incoming: IncomingSocket) {
         let local = ClientAddress(cluster: cluster, node: handler.node)
         let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
-        let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
+        let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key, acceptsIssuedKeys: true))
         guest.connection.bytesMax = ClientLimit.messageBytesMax(valueLimit)
         guest.connection.waitingBytesMax = ClientLimit.waitingBytesMax(valueLimit)
         admit(guest, limit: ClientLimit.connectionsMax)
@@ -73,9 +77,10 @@ package final class ClientServerLoop: SocketLoop {
     // MARK: - Requests
 
     package func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlError) {
+        guard checkCredentials(of: guest) else { return }
         switch message {
         case .hello(let cluster, let name) where !guest.isKnown:
-            guard cluster == self.cluster, guest.connection.socket?.mayBe(name) == true else {
+            guard cluster == self.cluster, guest.connection.socket?.mayBe(guest.grant?.name ?? name) == true else {
                 return reject(
                     guest, .cluster,
                     """
@@ -84,16 +89,50 @@ package final class ClientServerLoop: SocketLoop {
                     """
                 )
             }
-            guest.isKnown = true
+            guest.name = guest.grant?.name ?? name
             send(members(), on: guest)
         case .request(let number, let request) where guest.isKnown:
             begin(request, as: number, of: guest)
+        case .order(let order) where guest.isKnown && !guest.hasGivenOrder:
+            begin(order, of: guest)
         case .ping where guest.isKnown:
             send(hasMajority ? .pong : members(), on: guest)
         case .unwatch(let session) where guest.isKnown:
             guest.watches.removeAll { $0.session == session }
         default:
             throw .outOfTurn
+        }
+    }
+
+    /// Ends the connection, and returns false, if the client's key may be revoked.
+    @discardableResult
+    private func checkCredentials(of guest: ClientGuest) -> Bool {
+        guard let grant = guest.grant else { return true }
+        switch authority.isRevoked(grant.name) {
+        case false?: return true
+        case true?:
+            reject(
+                guest, .revoked,
+                "The credentials of \"\(grant.name)\" are revoked. Ask an operator for credentials of another name.")
+        case nil: reject(guest, .refused, "The node \"\(handler.node)\" is still joining. Try again.")
+        }
+        return false
+    }
+
+    private func begin(_ order: NodeOrder, of guest: ClientGuest) {
+        let name = guest.name ?? ""
+        guard guest.grant?.role != .client else {
+            return reject(
+                guest, .refused,
+                "\"\(name)\" has the credentials of a client. Give this order with those of an operator.")
+        }
+        guest.hasGivenOrder = true
+        guest.unanswered += 1
+        let author = guest.grant == nil ? "\(name), with the cluster key" : "the operator \(name)"
+        Task { [authority, orders = sockets.orders, number = guest.connection.number] in
+            if let answer = await authority.answer(order, author) {
+                orders.give(.reply(to: number, .orderAnswer(answer)))
+            }
         }
     }
 
@@ -106,6 +145,13 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     private func begin(_ request: ClientRequest, as number: UInt64, of guest: ClientGuest) {
+        if let grant = guest.grant, !grant.permits(request.group.name) {
+            let error = LockstepError(
+                .notPermitted,
+                "The client \"\(grant.name)\" may call only \(grant.groups). Ask an operator for credentials that include \"\(request.group)\"."
+            )
+            return send(.refusal(number, because: error), on: guest)
+        }
         guard drained == nil else { return send(.refusal(number, because: LockstepError.isLeaving), on: guest) }
         guard hasMajority || request.isLocal else {
             return send(.refusal(number, because: LockstepError.withoutMajority(handler.node)), on: guest)
@@ -259,6 +305,7 @@ package final class ClientServerLoop: SocketLoop {
                     of: ClientLimit.waitingBytesMax(valueLimit)),
             ])
         case .view: tellMembers()
+        case .dismissRevoked: for guest in sockets.links where guest.isKnown { checkCredentials(of: guest) }
         case .majority(let hasMajority):
             self.hasMajority = hasMajority
             tellMembers()
@@ -294,6 +341,7 @@ package final class ClientServerLoop: SocketLoop {
         case .refusal(let number, _, _):
             guest.longRequests.remove(number)
             tell(message, to: guest)
+        case .orderAnswer: tell(message, to: guest)
         default: preconditionFailure("a reply must answer a request")
         }
         guest.unanswered -= 1

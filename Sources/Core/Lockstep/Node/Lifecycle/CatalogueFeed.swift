@@ -1,3 +1,4 @@
+import LockstepLog
 import Synchronization
 
 /// The latest catalogue of one incarnation of a node, for tasks that must not wait for the poller.
@@ -23,6 +24,9 @@ final class CatalogueFeed: Sendable {
 
     /// The last reading; nil until the node has received the catalogue.
     var latest: Reading? { state.withLock { $0.latest } }
+
+    /// The denials of the last reading, without a copy of the whole catalogue.
+    var denials: Denials? { state.withLock { $0.latest?.state.denialLedger.denials } }
 
     /// The number of readings so far.
     var count: UInt64 { state.withLock { $0.count } }

@@ -92,21 +92,12 @@ struct GroupDeleter: Sendable {
             """)
     }
 
-    private func send(_ update: Deletions.Update, by deadline: Int64 = .max) async throws {
+    private func send(_ update: Deletions.Update, by deadline: Int64) async throws {
         try await registry.catalogueQueue.call(
             CatalogueUpdate.deletion(update).encoded(), deadline: deadline, returning: Void.self)
     }
 
-    /// Sends an update that may run twice, until it has run.
-    private func report(_ update: Deletions.Update) async throws {
-        while true {
-            do {
-                return try await send(update)
-            } catch let error as LockstepError where error.isUnavailable && !error.isMemberOut {
-                try await sleep(for: .milliseconds(10))
-            }
-        }
-    }
+    private func report(_ update: Deletions.Update) async throws { try await registry.report(.deletion(update)) }
 
     // MARK: - Rounds
 
@@ -202,6 +193,19 @@ struct GroupDeleter: Sendable {
     }
 }
 
+extension GroupRegistry {
+    /// Sends an update that may run twice, until it has run.
+    func report(_ update: CatalogueUpdate) async throws {
+        while true {
+            do {
+                return try await catalogueQueue.call(update.encoded(), deadline: .max, returning: Void.self)
+            } catch let error as LockstepError where error.isUnavailable && !error.isMemberOut {
+                try await sleep(for: .milliseconds(10))
+            }
+        }
+    }
+}
+
 extension SendQueue {
     /// Returns true if a task still writes a message of an ended view into some memory.
     fileprivate func isWritten(at place: ShardPlace) -> Bool {
@@ -211,7 +215,7 @@ extension SendQueue {
 
 extension NodeLog {
     /// Changes the store on the writing thread, after all earlier work. An error ends the node.
-    fileprivate func write(_ change: @escaping @Sendable (LogStore) throws -> Void) async throws {
+    func write(_ change: @escaping @Sendable (LogStore) throws -> Void) async throws {
         try start()
         try await withCheckedThrowingContinuation { (done: CheckedContinuation<Void, any Error>) in
             write(change) { failure in if let failure { done.resume(throwing: failure) } else { done.resume() } }

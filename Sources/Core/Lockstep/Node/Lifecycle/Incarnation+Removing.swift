@@ -1,9 +1,15 @@
+import LockstepLog
+
 extension Incarnation {
-    /// Tells another member to leave at once, or retires a voter that has ended, for `lockstep remove`.
+    /// Tells another member to leave at once, or retires a voter that has ended, and keeps it out, for `lockstep remove`.
     func remove(_ name: String, isForced: Bool) async throws {
         let view = membership.view
+        let denial = try denialKeeper.change(.node(name), isDenied: true)
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
-            if name != view.me.name, try await hasVoter(name) { return try await retire(name) }
+            if name != view.me.name, try await hasVoter(name) {
+                try await denialKeeper.settle(denial, by: (NodeOrder.timeout / 2).deadline)
+                return try await retire(name)
+            }
             throw LockstepError(
                 .invalidConfiguration,
                 "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them, and `lockstep status` the voters."
@@ -12,7 +18,20 @@ extension Incarnation {
         if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
         try await membership.remove(member)
         // Not awaited: a member that hangs holds up the catalogue until it has left.
-        registry.pollers.first.run { $0.announce(.retired(node: name)) }
+        registry.pollers.first.run { loop in
+            loop.announce(.denial(.merge(denial)))
+            loop.announce(.retired(node: name))
+        }
+    }
+
+    /// Lets a removed node join again, for `lockstep admit`.
+    func admit(_ name: String, by deadline: Int64) async throws {
+        guard denialKeeper.denials.denies(.node(name)) else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "\"\(name)\" is not kept out. `lockstep credentials denied` lists the removed nodes.")
+        }
+        try await denialKeeper.settle(denialKeeper.change(.node(name), isDenied: false), by: deadline)
     }
 
     /// Takes a node out of the voters of all durable groups. A node that merely ends stays a voter.

@@ -12,6 +12,7 @@ final class Incarnation: Sendable {
     let logger: Logger
     let survey = GroupSurvey()
     let deleter: GroupDeleter
+    let denialKeeper: DenialKeeper
     let hosting: HostingProgress
     private let cluster: String
     private let watchdogs = Mutex<[Watchdog]>([])
@@ -32,6 +33,7 @@ final class Incarnation: Sendable {
         memoryWatch = MemoryWatch(limitBytes: membership.configuration.memoryLimitBytes, registry)
         let catalogue = CatalogueFeed(registry.pollers)
         deleter = GroupDeleter(registry: registry, catalogue: catalogue, configuration: membership.configuration)
+        denialKeeper = DenialKeeper(registry: registry, catalogue: catalogue, configuration: membership.configuration)
         hosting = HostingProgress(registry, catalogue, startTimeout: membership.configuration.joinTimeout)
         // These tasks throw only when the node is out of its cluster, or about to be.
         Task { [deleter] in try? await deleter.run() }
@@ -120,9 +122,12 @@ final class Incarnation: Sendable {
 
     /// Starts serving clients, which call groups without being members.
     private func serveClients(_ configuration: NodeConfiguration) {
+        let authority = ClientAuthority(isRevoked: denialKeeper.isRevoked) { [weak self] in
+            await self?.answer($0, of: $1)
+        }
         do {
             let server = try ClientServer(
-                configuration, registry, membership.views, majority: membership.majority.stream,
+                configuration, registry, authority, membership.views, majority: membership.majority.stream,
                 comingIn: membership.rendezvous.network?.endpoint.clients, logger: logger)
             clientServer.withLock { $0 = server }
         } catch {

@@ -48,6 +48,7 @@ private final class GroupLife: Sendable {
         let configuration = incarnation.deleter.configuration
         let deadline = max(configuration.joinTimeout, configuration.callTimeout).deadline
         return try await incarnation.hosting.track(group) { () -> CallChannel in
+            try await incarnation.denialKeeper.waitUntilReported(by: deadline)
             while true {
                 let deletions = try await incarnation.deleter.waitUntilFree(group, by: deadline)
                 if let former, isDeleted(former.channel, by: deletions, since: former.requests) {

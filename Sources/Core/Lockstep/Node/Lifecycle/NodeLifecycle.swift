@@ -86,21 +86,10 @@ final class NodeLifecycle: Sendable {
 
     private func serveOrder(on socket: LocalSocket) async {
         var isDrained = false
-        await NodeOrder.serve(socket) { order in
-            let view = incarnation.membership.view
-            switch order {
-            case .forget(let names): try await incarnation.membership.forget(names)
-            case .acceptLoss(let group): try await incarnation.acceptLoss(in: group)
-            case .drain(let isForced):
-                if !isForced { try await incarnation.checkDeparture(of: view.me, handsOver: true) }
-                isDrained = true
-            case .remove(let name, let isForced): try await incarnation.remove(name, isForced: isForced)
-            case .listMembers: break
-            case .keep(let group, let member):
-                try await incarnation.keepReplica(of: GroupID(group), on: member, within: NodeOrder.timeout * 4 / 5)
-            case .delete(let group): try await incarnation.deleteExisting(GroupID(group))
-            }
-            return view
+        await NodeOrder.serve(socket) { order, author in
+            let answer = await incarnation.answer(order, of: author)
+            if case .drain = order { isDrained = answer.refusal == nil }
+            return answer
         }
         guard isDrained else { return }
         // After the answer, because the process may end as soon as the node has left.
@@ -118,10 +107,16 @@ final class NodeLifecycle: Sendable {
     }
 
     private func acceptRemoval(of incarnation: Incarnation) {
-        incarnation.membership.inbox.onRemoval { [weak self] in
+        let leave: @Sendable () -> Void = { [weak self] in
             guard let self else { return }
             logger.warning("an operator removes this node")
             Task { await self.leave(within: Self.removalTimeout) }
+        }
+        incarnation.membership.inbox.onRemoval(leave)
+        // A removed node can still take part in the first view of a restart. The task throws when the node is out anyway.
+        Task {
+            try await incarnation.denialKeeper.run { incarnation.clientServer.withLock { $0 }?.dismissRevoked() }
+            leave()
         }
     }
 

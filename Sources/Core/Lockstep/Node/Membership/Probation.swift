@@ -81,7 +81,8 @@ package final class Probation: Sendable {
             )
         case .removed:
             try await sleep(for: pollInterval)
-            return .keptOut("An operator has removed this node. End its process.")
+            return .keptOut(
+                "An operator has removed this node. End its process, or let it join with `lockstep admit \(name)`.")
         case .probation(let margin):
             let hosts = members.filter { !witnesses.contains($0) }
             // The trial begins as soon as the node reaches a member with replicas.
@@ -285,7 +286,7 @@ package final class Probation: Sendable {
         let limits = pollers.lags.limits
         let knowsExclusion = !loop.view.members.contains { $0.incarnation == former }
         guard loop.catalogue.isWhole, !loop.hasEnded, knowsExclusion else { return .undecided }
-        if former != nil, catalogue.quarantines.isRemoved(name) { return .removed }
+        if catalogue.denialLedger.denials.denies(.node(name)) { return .removed }
         if loop.rules.contains(.pardon), catalogue.needsMembers(in: loop.view, expected: limits.expectedNodes) {
             return .atOnce
         }

@@ -16,6 +16,7 @@ package struct CatalogueState: Codable, Sendable {
     /// The time at which the first group was hosted.
     package private(set) var began: Timestamp?
     package private(set) var deletions = Deletions()
+    package private(set) var denialLedger = DenialLedger()
     package private(set) var quarantines = QuarantineBook()
     /// The shard IDs of deleted groups, which are used again.
     private var freeShardIDs: [Int] = []
@@ -177,6 +178,11 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Records that a member has waited long enough for the end of a view.
     mutating func noteOverdue(_ view: ClusterView) { endingView = view.number }
+
+    /// Records a change of the denials, or a member's report of them.
+    mutating func note(_ update: DenialLedger.Update, on node: ClusterView.Member, in view: ClusterView) {
+        denialLedger.note(update, from: node.incarnation, in: view)
+    }
 
     /// Records a step in the deletion of groups. A deleted group runs until the view ends.
     mutating func note(_ update: Deletions.Update, on node: ClusterView.Member, in view: ClusterView) {

@@ -23,6 +23,8 @@ package enum CatalogueUpdate: Codable, Sendable {
     case durable(group: String, DurableEntry.Update)
     /// A step in the deletion of groups.
     case deletion(Deletions.Update)
+    /// A step in revoking credentials, or in removing or admitting a node.
+    case denial(DenialLedger.Update)
     /// The sender hosts all groups of its release.
     case complete
     /// The sender has found that replicas should move, or that moves wait for a view.
@@ -41,7 +43,7 @@ package enum CatalogueUpdate: Codable, Sendable {
         case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
             .undecodable(let group, _), .durable(let group, _), .drained(let group, _), .audit(let group, _):
             group
-        case .ended, .leaving, .retired, .deletion, .complete, .balance, .overdue: nil
+        case .ended, .leaving, .retired, .deletion, .denial, .complete, .balance, .overdue: nil
         }
     }
 

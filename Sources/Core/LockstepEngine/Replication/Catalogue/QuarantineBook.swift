@@ -14,8 +14,6 @@ package struct QuarantineBook: Codable, Sendable {
         let began: Int64
         /// The cluster's time at which the node became a member again; nil while it is out.
         var returned: Int64?
-        /// True if an operator has removed the node while it was out.
-        var isRemoved = false
     }
 
     private var records: [String: Record] = [:]
@@ -37,7 +35,6 @@ package struct QuarantineBook: Codable, Sendable {
         }
         for member in change.joined where records[member.name]?.returned == nil {
             records[member.name]?.returned = time
-            if isRemoved(member.name) { records[member.name] = nil }
         }
     }
 
@@ -53,11 +50,8 @@ package struct QuarantineBook: Codable, Sendable {
     /// Notes that an operator has removed a node. A new process of that name begins without a quarantine.
     mutating func noteRemoved(_ name: String) {
         silences[name] = nil
-        if records[name]?.returned == nil { records[name]?.isRemoved = true } else { records[name] = nil }
+        records[name] = nil
     }
-
-    /// Returns true if an operator has removed a node that was kept out.
-    package func isRemoved(_ name: String) -> Bool { records[name]?.isRemoved == true }
 
     /// Returns the nanoseconds since a node's last quarantine began, at a time of the cluster; 0 if the node has had none.
     package func timeServed(by name: String, at time: Int64) -> Int64 {
@@ -71,7 +65,7 @@ package struct QuarantineBook: Codable, Sendable {
     ///   - time: The cluster's time.
     ///   - first: The length of a first quarantine, in nanoseconds.
     func quarantines(at time: Int64, first: Int64) -> [ClusterView.Quarantine] {
-        records.filter { $1.returned == nil && !$1.isRemoved }.sorted { $0.key < $1.key }.map { name, record in
+        records.filter { $1.returned == nil }.sorted { $0.key < $1.key }.map { name, record in
             let length = (1..<record.count).reduce(first) { length, _ in
                 min(2 * length, ClusterView.Quarantine.durationMax.nanoseconds)
             }

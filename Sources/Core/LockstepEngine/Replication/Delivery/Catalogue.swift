@@ -160,6 +160,9 @@ package final class Catalogue: Replica, ReplicaState {
                 if update.view == view.number { state.note(update, in: group) }
                 note("refuses an update of", group, sender, update.reason)
                 pending?.succeed(())
+            case .denial(let update):
+                state.note(update, on: sender, in: view)
+                pending?.succeed(())
             case .deletion(let update):
                 state.note(update, on: sender, in: view)
                 pending?.succeed(())

@@ -99,6 +99,7 @@ extension Follower {
         try removeDeletedGroups(report.deleted ?? [])
         try checkOrigins(in: report)
         try recognizeCluster(of: member)
+        if let news = report.revocations { directory.change { $0.denials = news.merging($0.denials ?? news) } }
         hasNewReport = true
         if directory.record.isAttached { probeCut(afterReportOf: member) }
     }

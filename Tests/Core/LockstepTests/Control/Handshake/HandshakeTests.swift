@@ -135,3 +135,44 @@ struct HandshakeDocumentTests {
 
     private static let document = packageFolder.appending(path: "docs/internals/handshake.md")
 }
+
+extension HandshakeTests {
+    /// Returns the called end after a handshake; nil if the handshake fails.
+    private func shake(_ key: SecretKey, with own: SecretKey, acceptsIssuedKeys: Bool = true) -> Handshake? {
+        var caller = Handshake(as: .caller, at: "here", key: key)
+        var called = Handshake(as: .called, at: "here", key: own, acceptsIssuedKeys: acceptsIssuedKeys)
+        guard let answer = try? called.take(caller.greeting), let proof = try? caller.take(answer) else { return nil }
+        #expect(answer.isValid && proof.isValid)
+        _ = try? called.take(proof)
+        return called.isProven ? called : nil
+    }
+
+    @Test("An issued key proves its own grant and no other, and only where grants are enforced")
+    func issuedKeys() throws {
+        let grant = try #require(Grant("client web store"))
+        let key = SecretKey.test.issuing(grant)
+        #expect(shake(key, with: .test)?.grant == grant)
+        #expect(shake(key, with: .test, acceptsIssuedKeys: false) == nil)
+        #expect(shake(key, with: .other) == nil)
+        for other in [nil, Grant("operator web store"), Grant("client web"), Grant("client other store")] {
+            #expect(shake(SecretKey(key.bytes, grant: other), with: .test) == nil)
+        }
+        #expect(
+            ["store", "store/0", "store.watches", "stores", "sto"].map(grant.permits) == [
+                true, true, true, false, false,
+            ])
+    }
+
+    @Test("While the key changes, a node works with both keys and with the keys that they have issued")
+    func formerKey() throws {
+        var both = SecretKey.other
+        both.formerBytes = SecretKey.test.bytes
+        let grant = try #require(Grant("client web"))
+        for key in [SecretKey.test, .other, both] {
+            #expect(shake(key, with: both) != nil)
+            #expect(shake(both, with: key) != nil)
+            #expect(shake(key.issuing(grant), with: both) != nil)
+        }
+        #expect(shake(SecretKey([9]), with: both) == nil)
+    }
+}

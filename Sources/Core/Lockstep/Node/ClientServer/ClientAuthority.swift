@@ -1,0 +1,10 @@
+/// The node's decisions about the callers of a ``ClientServer``.
+package struct ClientAuthority: Sendable {
+    /// Returns true if the credentials of a name are revoked; nil while the node cannot tell.
+    let isRevoked: @Sendable (_ name: String) -> Bool?
+    /// Carries out an operator's order; nil if the node has ended.
+    let answer: @Sendable (NodeOrder, _ author: String) async -> NodeOrder.Answer?
+
+    /// The authority of a simulated node, which serves only the cluster key and takes no orders.
+    package static let clusterKeyOnly = ClientAuthority(isRevoked: { _ in nil }, answer: { _, _ in nil })
+}

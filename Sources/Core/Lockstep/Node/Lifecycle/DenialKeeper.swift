@@ -1,0 +1,114 @@
+import LockstepLog
+
+/// One incarnation's part in revoking credentials and in keeping removed nodes out. `docs/internals/handshake.md` has the rules.
+struct DenialKeeper: Sendable {
+    private static let subjectsPerMessage = 50
+
+    private let registry: GroupRegistry
+    private let catalogue: CatalogueFeed
+    private let configuration: NodeConfiguration
+    /// The denials with which this node has joined.
+    private let stored: Denials
+
+    init(registry: GroupRegistry, catalogue: CatalogueFeed, configuration: NodeConfiguration) {
+        self.registry = registry
+        self.catalogue = catalogue
+        self.configuration = configuration
+        stored = registry.pollers.log?.store.manifest.denials ?? Denials()
+    }
+
+    /// All denials that this node knows.
+    var denials: Denials { stored.merging(catalogue.denials ?? Denials()) }
+
+    /// Returns true if credentials are revoked; nil until this node has the catalogue.
+    func isRevoked(_ name: String) -> Bool? {
+        let subject = Denials.Subject.credentials(name)
+        return catalogue.denials.map { $0.denies(subject) || stored.denies(subject) }
+    }
+
+    // MARK: - Orders
+
+    /// Revokes credentials, and returns when no restart can undo that.
+    func revoke(_ name: String, by deadline: Int64) async throws {
+        guard configuration.dataDirectory != nil || !configuration.role.hosts else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "A restart would undo the revocation, because this node has no data directory. Give all nodes one, or change the cluster key."
+            )
+        }
+        let view = try await settle(change(.credentials(name), isDenied: true), by: deadline)
+        guard view.members.count(where: \.role.hosts) > configuration.expecting / 2 else {
+            throw LockstepError(
+                .outcomeUnknown,
+                """
+                The members refuse "\(name)" now, but they are no majority of the \(configuration.expecting) expected nodes, so a \
+                restart could undo that. Start the missing nodes, and repeat the command.
+                """)
+        }
+    }
+
+    /// Returns the change for an order.
+    func change(_ subject: Denials.Subject, isDenied: Bool) throws(LockstepError) -> Denials {
+        guard denials.hasRoom(for: subject) else {
+            throw LockstepError(
+                .notExecuted,
+                "The cluster remembers \(Denials.countMax) names already, which is the limit. Drain the node, or change the cluster key."
+            )
+        }
+        return denials.change(subject, isDenied: isDenied)
+    }
+
+    /// Makes a change, and returns the view in which all members have recorded it.
+    @discardableResult
+    func settle(_ change: Denials, by deadline: Int64) async throws -> ClusterView {
+        try await registry.catalogueQueue.call(
+            CatalogueUpdate.denial(.merge(change)).encoded(), deadline: deadline, returning: Void.self)
+        let reading = try await catalogue.first(by: deadline) {
+            $0.state.denialLedger.denials.includes(change) && $0.state.denialLedger.isSettled(in: $0.view)
+        }
+        guard let reading else {
+            throw LockstepError(
+                .outcomeUnknown,
+                "Not all members have recorded the order in time. Check their disks, and repeat the command.")
+        }
+        return reading.view
+    }
+
+    // MARK: - Following the catalogue
+
+    /// Waits until the catalogue has this node's denials. A node that has missed them thus learns them before a group recovers.
+    func waitUntilReported(by deadline: Int64) async throws {
+        guard stored.version > 0 else { return }
+        guard try await catalogue.first(by: deadline, where: { $0.state.denialLedger.denials.includes(stored) }) != nil
+        else {
+            throw LockstepError(
+                .timedOut,
+                "The members have not confirmed in time who is denied. Check with `lockstep status` that a majority is running."
+            )
+        }
+    }
+
+    /// Reports this node's denials, and records those of the cluster. Returns if this node itself has been removed.
+    ///
+    /// - Parameter enforce: Ends the connections of revoked credentials.
+    /// - Throws: The reason why the node is out of its cluster.
+    func run(enforce: () -> Void) async throws {
+        let first = try await catalogue.first { _ in true }.state.denialLedger.denials
+        for part in stored.news(for: first, inPartsOf: Self.subjectsPerMessage) {
+            try await registry.report(.denial(.merge(part)))
+        }
+        var version = 0
+        while true {
+            let common = try await catalogue.first { $0.state.denialLedger.denials.version > version }.state
+                .denialLedger.denials
+            let all = stored.merging(common)
+            if all.denies(.node(configuration.name)) { return }
+            enforce()
+            if let log = registry.pollers.log, log.store.manifest.denials != all {
+                try await log.write { store in try store.change { $0.denials = all } }
+            }
+            version = common.version
+            if configuration.role.hosts { try await registry.report(.denial(.recorded(version: version))) }
+        }
+    }
+}

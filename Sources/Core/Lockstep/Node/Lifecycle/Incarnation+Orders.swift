@@ -1,0 +1,35 @@
+import LockstepLog
+import Logging
+
+extension Incarnation {
+    /// Logs an operator's order with its author, and carries it out. For a drain, it only checks that this node may leave.
+    func answer(_ order: NodeOrder, of author: String) async -> NodeOrder.Answer {
+        let view = membership.view
+        var metadata: Logger.Metadata = ["order": "\(order)", "author": "\(author)"]
+        if order != .listMembers { logger.notice("an operator gives an order", metadata: metadata) }
+        do {
+            try await carryOut(order)
+            return NodeOrder.Answer(view, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
+        } catch {
+            let reason = (error as? LockstepError)?.message ?? "\(error)"
+            metadata["reason"] = "\(reason)"
+            logger.notice("an order has failed", metadata: metadata)
+            return NodeOrder.Answer(refusal: reason)
+        }
+    }
+
+    private func carryOut(_ order: NodeOrder) async throws {
+        let timeout = NodeOrder.timeout * 4 / 5
+        switch order {
+        case .forget(let names): try await membership.forget(names)
+        case .acceptLoss(let group): try await acceptLoss(in: group)
+        case .drain(let isForced): if !isForced { try await checkDeparture(of: membership.view.me, handsOver: true) }
+        case .remove(let name, let isForced): try await remove(name, isForced: isForced)
+        case .admit(let name): try await admit(name, by: timeout.deadline)
+        case .revoke(let name): try await denialKeeper.revoke(name, by: timeout.deadline)
+        case .listMembers, .listDenials: break
+        case .keep(let group, let member): try await keepReplica(of: GroupID(group), on: member, within: timeout)
+        case .delete(let group): try await deleteExisting(GroupID(group))
+        }
+    }
+}
