@@ -18,8 +18,9 @@ enum OrderRoute {
         } catch {
             failure = error
         }
-        if NodeSettings().isSet("LOCKSTEP_SEEDS") {
-            let client = try ClientConfiguration.ofCommand("client", cluster: cluster)
+        let settings = { try ClientConfiguration.ofCommand("client", cluster: cluster) }
+        // A node of this host takes the order even if the settings do not fit a client.
+        if NodeSettings().isSet("LOCKSTEP_SEEDS"), let client = routes.isEmpty ? try settings() : try? settings() {
             // An order with issued credentials has their rights and their author, also on the host of a member.
             if (try? client.key.loadForClient().grant) != nil { routes = [] }
             routes += client.seeds.map { remote($0, client) }

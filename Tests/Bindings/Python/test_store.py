@@ -69,9 +69,10 @@ def test_silent_connections_leave_the_log_its_descriptors_and_are_closed(secure_
         client.sendall(b"AUTH secret\r\n")
         assert client.recv(100) == b"+OK\r\n"
         silent = [sockets.enter_context(socket.create_connection(("127.0.0.1", port), 45)) for _ in range(600)]
-        assert silent[-1].recv(1) == b""
+        # The oldest connections make room for later ones, and the last connection ends at the timeout of its login.
+        assert silent[300].recv(1) == b""
         assert len(os.listdir(f"/proc/{process.pid}/fd")) < 512
-        assert silent[0].recv(1) == b""
+        assert silent[-1].recv(1) == b""
         client.sendall(b"SAVE\r\n")
         assert client.recv(100) == b"+OK\r\n"
 

@@ -17,7 +17,10 @@ public final class ConnectionBudget: Sendable {
     /// number bounds the memory of strangers.
     private static let strangerRange = 96...2048
 
-    private enum Standing { case stranger, known, closing }
+    private enum Standing: Hashable {
+        case stranger, known
+        case closing(port: Int)
+    }
 
     private struct Entry {
         let channel: any Channel
@@ -71,19 +74,22 @@ public final class ConnectionBudget: Sendable {
 
     /// Counts a new connection as a stranger until it closes, and closes other strangers to make room.
     ///
-    /// - Throws: An error that ends the connection, if many earlier strangers have yet to be closed by their threads.
+    /// - Throws: An error that ends the connection, if many earlier strangers of its port have yet to be closed by their threads.
     public func admit(_ channel: any Channel, descriptors: Int = 1) throws {
         let size = size
         let entry = Entry(channel: channel, port: channel.localAddress?.port ?? 0, descriptors: descriptors)
         let evicted = try state.withLock { state in
-            guard state[.closing] < Self.strangerRange.lowerBound else { throw ChannelError.ioOnClosedChannel }
+            guard state[.closing(port: entry.port)] < Self.strangerRange.lowerBound else {
+                throw ChannelError.ioOnClosedChannel
+            }
             state.insert(entry)
             let allowance = min(max(size - state[.known], Self.strangerRange.lowerBound), Self.strangerRange.upperBound)
             var evicted: [any Channel] = []
             while state[.stranger] > allowance,
-                let oldest = state.strangers.values.max(by: { $0.count < $1.count })?.first
+                let (port, queue) = state.strangers.max(by: { $0.value.count < $1.value.count }),
+                let oldest = queue.first
             {
-                state.move(oldest, to: .closing)
+                state.move(oldest, to: .closing(port: port))
                 if let entry = state.entries[oldest] { evicted.append(entry.channel) }
             }
             return evicted

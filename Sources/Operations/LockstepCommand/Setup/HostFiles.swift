@@ -81,8 +81,8 @@ struct HostFiles {
         # Installs and starts the node \(name). Run it as root on \(address.host).
         set -eu
         cd "$(dirname "$0")"
-        if [ -e \(folder)/cluster.key ] && ! cmp -s cluster.key \(folder)/cluster.key; then
-            echo "\(folder) has another cluster key. Move that folder away to replace its node." >&2
+        if [ -e \(folder)/settings ]; then
+            echo "\(folder) has a node already. Move that folder away to install again." >&2
             exit 1
         fi
         getent passwd \(service) >/dev/null || useradd --system --user-group --home-dir /var/lib/\(service) \(service)

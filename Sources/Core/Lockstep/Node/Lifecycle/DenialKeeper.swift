@@ -30,10 +30,10 @@ struct DenialKeeper: Sendable {
 
     /// Revokes credentials, and returns when no restart can undo that.
     func revoke(_ name: String, by deadline: Int64) async throws {
-        guard configuration.dataDirectory != nil || !configuration.role.hosts else {
+        guard configuration.dataDirectory != nil else {
             throw LockstepError(
                 .invalidConfiguration,
-                "A restart would undo the revocation, because this node has no data directory. Give all nodes one, or change the cluster key."
+                "A restart would undo the revocation, because this node has no data directory. Ask a node that has one, or change the cluster key."
             )
         }
         let view = try await settle(change(.credentials(name), isDenied: true), by: deadline)
@@ -78,6 +78,11 @@ struct DenialKeeper: Sendable {
 
     /// Waits until the catalogue has this node's denials. A node that has missed them thus learns them before a group recovers.
     func waitUntilReported(by deadline: Int64) async throws {
+        guard !denials.denies(.node(configuration.name)) else {
+            throw LockstepError(
+                .notMember,
+                "An operator has removed this node. Let it join with `lockstep admit \(configuration.name)`.")
+        }
         guard stored.version > 0 else { return }
         guard try await catalogue.first(by: deadline, where: { $0.state.denialLedger.denials.includes(stored) }) != nil
         else {

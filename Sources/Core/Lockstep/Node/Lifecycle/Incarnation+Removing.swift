@@ -7,8 +7,11 @@ extension Incarnation {
         let denial = try denialKeeper.change(.node(name), isDenied: true)
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
             if name != view.me.name, try await hasVoter(name) {
-                try await denialKeeper.settle(denial, by: (NodeOrder.timeout / 2).deadline)
-                return try await retire(name)
+                // A slow disk must not leave the node denied and still a voter.
+                async let settled = denialKeeper.settle(denial, by: (NodeOrder.timeout * 3 / 4).deadline)
+                try await retire(name)
+                _ = try await settled
+                return
             }
             throw LockstepError(
                 .invalidConfiguration,

@@ -116,6 +116,8 @@ final class NodeLifecycle: Sendable {
         // A removed node can still take part in the first view of a restart. The task throws when the node is out anyway.
         Task {
             try await incarnation.denialKeeper.run { incarnation.clientServer.withLock { $0 }?.dismissRevoked() }
+            // Hosting a group has made the node a voter again. It must leave even if that cannot be undone now.
+            try? await incarnation.retire(incarnation.membership.view.me.name)
             leave()
         }
     }

@@ -239,7 +239,8 @@ extension LogStore {
     /// Creates the directory of a further node of a restored cluster. A majority of empty directories would begin the groups anew while the
     /// restored node is away, and this directory waits for that node.
     package static func prepare(_ disk: any Disk, for node: String, awaiting restored: Manifest) throws(LogError) {
-        let empty = Manifest(owner: LogOwner(cluster: restored.owner.cluster, node: node), identity: randomNumber())
+        var empty = Manifest(owner: LogOwner(cluster: restored.owner.cluster, node: node), identity: randomNumber())
+        empty.denials = restored.denials
         // The directory need not exist yet. `open` lists it again, and reports any other error.
         guard ((try? disk.list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
         let store = try open(disk, .create(empty))
