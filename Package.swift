@@ -298,11 +298,13 @@ let package = Package(
             "Operations/LockstepMonitoring",
             ["Lockstep", "LockstepNetwork", .coreMetrics, .nioCore, .nioHTTP1, .nioPosix],
             resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") }),
+        .swift("Operations/LockstepBackup", ["Lockstep", "LockstepLog", .logging]),
         .swift("Operations/LockstepConsole", ["Lockstep", .argumentParser]),
         .program(
             "Operations/LockstepCommand",
             [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
+                "CLockstep", "Lockstep", "LockstepBackup", "LockstepCertificates", "LockstepCollectives",
+                "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
                 "LockstepMirror", "LockstepMount", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams",
@@ -431,6 +433,7 @@ let package = Package(
         .tests(
             "Operations/LockstepCertificatesTests", ["Lockstep", "LockstepCertificates", "LockstepNetwork", .logging],
             exclude: ["Fixtures"]),
+        .tests("Operations/LockstepBackupTests", ["Lockstep", "LockstepBackup", "LockstepLog", "LockstepTesting"]),
         .tests(
             "Operations/LockstepMirrorTests",
             [

@@ -14,7 +14,7 @@ package struct Archive: Sendable {
     }
 
     /// Writes runs into a durable file. Each run has consecutive records of one group, and at least one.
-    fileprivate init(_ runs: [[Segment.Item]], in store: LogStore) throws(LogError) {
+    init(_ runs: [[Segment.Item]], in store: LogStore) throws(LogError) {
         pin = store.pinNewFile(LogStore.archivePrefix)
         var segment = Segment(file: pin.files[0], number: 0, directory: store.manifest.identity)
         let file = try store.disk.open(segment.file, forWriting: true, isDirect: false)

@@ -1,7 +1,7 @@
 /// A file of the database that holds a snapshot's stored maps. It never changes, so consecutive snapshots share most such files.
 package struct DatabaseFile: Sendable, Hashable, Codable {
     /// The name in the data directory.
-    package let file: String
+    package internal(set) var file: String
     /// The name that the database has given the file.
     package let name: String
     /// A random number that all copies of the file share; nil if an earlier release has made the file or a copy.

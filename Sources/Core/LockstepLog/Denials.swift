@@ -2,9 +2,9 @@
 ///
 /// Each subject has the number of its changes, which is odd while the subject is denied. Two copies merge by the greater numbers, so data
 /// directories can report in any order (the causal-length set of Yu and Rostad, PaPoC 2020).
-package struct Denials: Sendable, Codable, Equatable {
+package struct Denials: Sendable, Codable, Hashable {
     /// Credentials or a node, by name.
-    package struct Subject: Sendable, Codable {
+    package struct Subject: Sendable {
         fileprivate let text: String
 
         package static func credentials(_ name: String) -> Subject { Subject(text: "credentials \(name)") }

@@ -40,6 +40,20 @@ extension Disk {
     package var isExposed: Bool { false }
     package var space: (totalBytes: Int, freeBytes: Int)? { nil }
 
+    /// Throws unless the directory is missing or empty.
+    package func checkIsUnused() throws(LogError) {
+        // Any error other than a missing directory comes again when the directory is used.
+        guard ((try? list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(path) }
+    }
+
+    /// Returns a range of a file that begins at a block, as far as the file goes. The read leaves the cache as it is.
+    package func read(_ bytes: Range<Int>, of name: String) throws(LogError) -> [UInt8] {
+        let buffer = BlockBuffer()
+        let blocks = bytes.lowerBound..<bytes.upperBound.roundedUp(to: blockBytes)
+        try open(name, forWriting: false, isDirect: true).read(blocks, into: buffer)
+        return withExtendedLifetime(buffer) { Array(buffer[0..<min(buffer.count, bytes.count)]) }
+    }
+
     /// Calls `body` with a closure that writes and syncs one block of a scratch file, as a commit does with the log.
     package func withTrialWrite<Value>(_ body: (_ write: () throws -> Void) throws -> Value) throws -> Value {
         let name = "probation"

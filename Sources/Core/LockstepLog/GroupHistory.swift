@@ -4,7 +4,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     let number: UInt64
     /// The snapshots, oldest first.
     package private(set) var snapshots: [Snapshot] = []
-    package private(set) var extents: [Extent] = []
+    package internal(set) var extents: [Extent] = []
     package private(set) var outline = LogOutline()
     /// True if entries may be missing that were durable.
     package var isDamaged = false
@@ -38,6 +38,15 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     }
 
     init(number: UInt64) { self.number = number }
+
+    /// Begins the copy of a history in another directory. The copy has no extents yet.
+    init(like original: GroupHistory, number: UInt64, snapshots: [Snapshot]) {
+        self.number = number
+        self.snapshots = snapshots
+        outline = original.outline
+        metadata = original.metadata
+        signedHead = original.signedHead
+    }
 
     package var end: LogPosition { outline.end }
 
@@ -160,5 +169,13 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         self = GroupHistory(number: number)
         outline = other
         outline.truncate(to: position)
+    }
+}
+
+extension [GroupHistory.Extent] {
+    /// The bytes from the first to the last of these extents of one segment; nil if there are none.
+    var span: Range<Int>? {
+        guard let start = map(\.bytes.lowerBound).min(), let end = map(\.bytes.upperBound).max() else { return nil }
+        return start..<end
     }
 }

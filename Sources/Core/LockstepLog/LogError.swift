@@ -20,6 +20,7 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
             let mend =
                 switch errno {
                 case ENOSPC, EDQUOT: "Make room on that disk, and start again."
+                case EXDEV: "Keep both directories on one file system."
                 case EIO: "Check the disk, or replace it and start with an empty directory."
                 default: "Name a directory that this user may read and write."
                 }
@@ -49,7 +50,7 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
             return
                 "The backup or restore into \"\(path)\" is unfinished. Unless it still runs, remove the directory and begin again."
         case .backup(let path):
-            return "The directory \"\(path)\" is a backup. Make a data directory from it with `lockstep log restore`."
+            return "The directory \"\(path)\" is a backup. Make data directories from it with `lockstep restore`."
         case .superseded(let path):
             return """
                 The mirror of this cluster was promoted, so the node with the data directory "\(path)" serves no more. Use the promoted \

@@ -1,3 +1,4 @@
+import CLockstep
 import Synchronization
 
 /// A data directory: one log for all durable groups of a node, and their snapshots.
@@ -16,7 +17,7 @@ package final class LogStore: Sendable {
     private nonisolated(unsafe) var writer: Writer?
 
     private static let segmentPrefix = "segment-"
-    private static let snapshotPrefix = "snapshot-"
+    static let snapshotPrefix = "snapshot-"
     static let archivePrefix = "archive-"
     static let databasePrefix = "database-"
     /// The limit of segments that are kept for another use. A disk without room for as many more keeps one.
@@ -255,6 +256,14 @@ package final class LogStore: Sendable {
         withExtendedLifetime(zeros) {}
     }
 
+    /// Keeps new files from getting some names. A file with such a name is garbage unless a manifest names it in time.
+    func reserveNames(of files: Set<String>) {
+        state.withLock { state in
+            state.lastFile = files.compactMap(Self.number).reduce(state.lastFile, max)
+            state.looseFiles.formUnion(files)
+        }
+    }
+
     /// Returns a pin on a file name that has never been used. The file is garbage unless a manifest names it in time.
     func pinNewFile(_ prefix: String) -> Pin {
         state.withLock { state in
@@ -391,6 +400,7 @@ package final class LogStore: Sendable {
     package func remove(_ groups: [String], recording deleted: [DeletedHistory]) throws(LogError) {
         try change { manifest in
             for group in groups { manifest.groups[group] = nil }
+            if !Set(deleted).isSubset(of: manifest.deleted ?? []) { manifest.lastDeletionTime = lockstep_realtime_ns() }
             manifest.deleted = deleted
         }
     }

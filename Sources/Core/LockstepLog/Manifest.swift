@@ -13,11 +13,15 @@ package struct Manifest: Sendable, Codable {
     package internal(set) var damagedFile: String?
     /// The time at which a backup was made, in nanoseconds since 1970; nil in a data directory.
     package var backupTime: Int64?
+    /// Nil unless this is the backup of a whole cluster.
+    package internal(set) var backup: BackupRecord?
     /// The groups of which a backup may lack answered updates; nil in a data directory.
     package var incompleteGroups: [String]?
     /// The latest deletions, oldest first; nil before the first deletion.
     package internal(set) var deleted: [DeletedHistory]?
 
+    /// The time at which the last deletion was recorded, in nanoseconds since 1970. A restore to an earlier time would lack that group.
+    package var lastDeletionTime: Int64?
     /// The revoked credentials and the removed nodes; nil before the first of them.
     package var denials: Denials?
     /// The bytes that `LockstepMirror` keeps in the directory of a node, a mirror or a witness.

@@ -79,10 +79,15 @@ package struct Segment: Sendable, Hashable, Codable {
 
         init(_ segment: Segment, _ range: Range<Int>, on disk: any Disk, into buffer: BlockBuffer) throws(LogError) {
             try disk.open(segment.file, forWriting: false, isDirect: true).read(range, into: buffer)
+            self.init(segment, in: buffer, at: range.lowerBound, blockBytes: disk.blockBytes)
+        }
+
+        /// Reads a buffer that has the segment's bytes from an offset on.
+        init(_ segment: Segment, in buffer: BlockBuffer, at offset: Int, blockBytes: Int) {
             self.segment = segment
             self.buffer = buffer
-            blockBytes = disk.blockBytes
-            base = range.lowerBound
+            self.blockBytes = blockBytes
+            base = offset
         }
 
         /// The offset of the next batch in the file.

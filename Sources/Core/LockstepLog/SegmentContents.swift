@@ -12,9 +12,13 @@ struct SegmentContents {
         keeping isKept: (_ group: UInt64, LogRecord) -> Bool
     ) {
         // If the segment cannot be opened, the cache stays empty, and the reader meets the error itself.
-        guard let start = extents.map(\.bytes.lowerBound).min(), let end = extents.map(\.bytes.upperBound).max(),
-            var scanner = try? Segment.Scanner(segment, start..<end, on: disk, into: BlockBuffer())
-        else { return }
+        self.init(
+            extents.span.flatMap { try? Segment.Scanner(segment, $0, on: disk, into: BlockBuffer()) }, keeping: isKept)
+    }
+
+    init(_ scanner: Segment.Scanner?, keeping isKept: (_ group: UInt64, LogRecord) -> Bool) {
+        guard var scanner else { return }
+        let start = scanner.offset
         while let (items, batch) = scanner.nextWithRange() {
             for (group, record) in items where !record.isMark && isKept(group, record) {
                 groups[group, default: []].append((batch.lowerBound, record))

@@ -21,7 +21,7 @@ package struct Snapshot: Sendable, Hashable, Codable {
 
     /// A file of frames, whose checksums form a chain.
     package struct Layer: Sendable, Hashable, Codable {
-        package let file: String
+        package internal(set) var file: String
         package internal(set) var bytes = 0
         /// The checksum of the last frame.
         var checksum: UInt64 = 0

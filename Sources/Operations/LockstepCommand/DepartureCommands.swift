@@ -50,6 +50,8 @@ struct RemoveCommand: ParsableCommand {
         try departure.give(
             .remove(departure.name, isForced: departure.force), to: node,
             advice: "End its process. If the others are no majority, use `lockstep members forget` then.")
+        // A member's denial can become durable only after that member has left. The repeated order waits for that.
+        try node.give(.remove(departure.name, isForced: true))
     }
 }
 

@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import Lockstep
 import LockstepConsole
@@ -16,8 +15,7 @@ struct MountCommand: AsyncParsableCommand {
             The command runs until it is ended or the directory is unmounted. On another host than the store's, it finds the store by the \
             settings LOCKSTEP_CLUSTER, LOCKSTEP_SEEDS, LOCKSTEP_KEY_FILE, LOCKSTEP_SECURITY, and LOCKSTEP_NAME for the name in its certificate.
 
-            A time is a date such as 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00, a duration before now such as 10m, or the seconds \
-            since 1970 after an @.
+            \(Timestamp.help)
             """)
 
     @Argument(help: "An existing directory.")
@@ -30,7 +28,8 @@ struct MountCommand: AsyncParsableCommand {
     var name = Files.defaultName
 
     @Option(
-        help: ArgumentHelp("Show the files as they were at a time, read-only.", valueName: "time"), transform: Self.time
+        help: ArgumentHelp("Show the files as they were at a time, read-only.", valueName: "time"),
+        transform: Timestamp.parse
     )
     var at: Timestamp?
 
@@ -49,30 +48,8 @@ struct MountCommand: AsyncParsableCommand {
         transform: Formats.duration.value)
     var sessionTimeout: Duration?
 
-    static func time(_ text: String) throws -> Timestamp {
-        if let ago = Formats.duration.parse(text), ago < .seconds(1 << 32) {
-            return Timestamp.present + (.zero - ago)
-        }
-        // A text that fits no format gets the error below.
-        let dates = [true, false].lazy.compactMap {
-            try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)
-        }
-        let seconds = text.hasPrefix("@") ? Double(text.dropFirst()) : dates.first?.timeIntervalSince1970
-        // The parser would take 31 February for a day in March.
-        let day = (try? Date.ISO8601FormatStyle().parse("\(text.prefix(10))T00:00:00Z")).map(
-            Date.ISO8601FormatStyle().format)
-        guard let seconds, (0..<9e9).contains(seconds), day?.hasPrefix(text.prefix(10)) ?? true else {
-            throw ValidationError(
-                "It must be a date such as 2026-12-24T18:00:00Z, a whole number with `s`, `m` or `h`, or seconds after an @."
-            )
-        }
-        return Timestamp(nanoseconds: Int64(seconds * 1e9))
-    }
-
     func run() async throws {
-        let past = at.map {
-            " as of \(Date.ISO8601FormatStyle().format(Date(timeIntervalSince1970: Double($0.nanoseconds) / 1e9)))"
-        }
+        let past = at.map { " as of \($0.text)" }
         try await endWell {
             var configuration = try ClientConfiguration.ofCommand("mount", cluster: cluster)
             configuration.sessionTimeout = sessionTimeout ?? .seconds(10)

@@ -48,7 +48,8 @@ enum OrderRoute {
             switch self {
             case .local(let node): return try order.give(to: node)
             case .remote(let address, let client):
-                return try order.give(to: address, as: client, logger: .ofCommand(client.name))
+                return try OperatorConnection(to: .remote(address), as: client, logger: .ofCommand(client.name)).give(
+                    order)
             }
         } catch let error as LockstepError {
             throw ProgramFailure(error.message)

@@ -97,6 +97,9 @@ package struct Setting: Sendable {
             "stallTimeout", \.stallTimeout, Formats.duration, default: "10s",
             "How long one update may block a poller before the node leaves the cluster."),
         Setting(
+            "recoveryWindow", \.recoveryWindow, Formats.duration.optional,
+            "How long the node keeps all history, so that `lockstep restore --until` can undo a mistake."),
+        Setting(
             "diskTimeout", \.diskTimeout, Formats.duration, default: "5s",
             "How long one write to the disk may take before the node leaves the cluster."),
         Setting(

@@ -17,6 +17,8 @@ public struct PortConfiguration: Sendable {
     public var tls: (certificateFile: String, keyFile: String)?
     /// The most connections. The server refuses a further client, also if all ports together have used up their descriptors.
     public var connectionsMax = 10_000
+    /// The ``connectionsMax``, or fewer if the process may open too few files for them.
+    public var effectiveConnectionsMax: Int { min(connectionsMax, ConnectionBudget.shared.size) }
     /// The most bytes that all connections together may have unprocessed or unsent. Beyond that, the server closes the connection
     /// that has the most. These bytes count towards the node's memory limit, so the server allows at most a quarter of that limit.
     public var bufferBytesMax = 512 << 20

@@ -108,9 +108,17 @@ struct StoredGroupTests {
             return store
         }
         #expect(Set(try stores.map { try history(in: $0.disk.path).snapshots[0].databaseFiles[0].checksum }).count == 1)
-        var copy = try DirectoryCopy(on: LocalDisk("\(folder.path)/copy"))
-        copy.base = stores[0]
-        try copy.fill(from: stores[1], as: owner, coding: .wire)
+        var base: LogStore?
+        for (name, store) in zip(["base", "copy"], stores) {
+            let disk = LocalDisk("\(folder.path)/\(name)")
+            let writer = try BackupWriter(on: disk, as: owner, after: base, coding: .wire)
+            let source = BackupWriter.Source(node: "a", directory: 1, histories: store.manifest.groups) {
+                try store.disk.read($1, of: $0)
+            }
+            try writer.copy([source], until: 0, upTo: [:]) {}
+            try writer.finish(nodes: ["a"]) { _ in }
+            base = try LogStore.open(disk, .read)
+        }
         #expect(try Array(Data(contentsOf: databaseFiles(named: ".blob", in: "\(folder.path)/copy")[0])) == contents[1])
     }
 

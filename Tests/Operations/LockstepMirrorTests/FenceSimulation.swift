@@ -220,5 +220,5 @@ private final class FencedNode: PrimaryNode, @unchecked Sendable {
 
     func endAsSuperseded(after answer: @escaping @Sendable () -> Void) { endAsSuperseded() }
 
-    func survey(then done: @escaping @Sendable (MirroredNode.Survey?) -> Void) { done(nil) }
+    func survey(then done: @escaping @Sendable (LogSurvey?) -> Void) { done(nil) }
 }

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from harness.ports import free_ports, get_page
-from harness.processes import print_log_ends, run_lockstep
+from harness.processes import end_together, print_log_ends, run_lockstep
 from harness.programs import LOCKSTEP
 from harness.resp import Connection, connect_when_serving
-from harness.waiting import until
+from harness.waiting import repeating, until
 
 pytestmark = pytest.mark.quick
 
@@ -96,6 +96,8 @@ def test_each_role_has_only_its_rights_and_orders_are_logged_with_their_author(s
         run_lockstep("store --data web/data --port 0", settings={"LOCKSTEP_KEY_FILE": "web/issued.key"})
     with refused("credentials of a client"):
         web("remove a")
+    with refused("credentials of a client"):
+        web("backup --to stolen")
     alice("credentials revoke web")
     with refused("are revoked"):
         web("shards verify store")
@@ -111,14 +113,40 @@ def test_a_revocation_outlasts_a_restart_with_a_node_that_has_missed_it_and_a_re
     shop.start("ac")
     with refused("are revoked"):
         web("shards verify store")
-    run_lockstep("log backup c --to backup")
+    shop.issue("alice", "--role operator")("backup --to backup")
     shop.stop("ac")
+    run_lockstep("restore backup --to restored")
     for name in "abc":
         shutil.rmtree(name)
-        run_lockstep(f"log restore backup --to {name} --cluster shop --name {name} --id 7")
+        shutil.move(f"restored/{name}", name)
     shop.start("abc")
     with refused("are revoked"):
         web("shards verify store")
+
+
+def test_a_node_that_has_missed_a_revocation_takes_no_order_of_that_key_during_a_restart(shop):
+    mallory = shop.issue("mallory", "--role operator")
+    shop.stop("a")
+    run_lockstep("credentials revoke mallory --cluster shop")
+    shop.stop("bc")
+
+    def attack():
+        with refused("has failed"):
+            mallory("credentials revoke alice")
+
+    with repeating(attack, pause=0):
+        shop.start("ac")
+    assert run_lockstep("credentials denied --cluster shop") == "credentials mallory\n"
+
+
+def test_a_removal_is_durable_when_its_command_ends_and_can_name_any_node(shop):
+    with refused("add --force"):
+        run_lockstep("remove spare --cluster shop")
+    run_lockstep("remove spare --force --cluster shop")
+    run_lockstep("remove c --cluster shop")
+    end_together(shop.nodes.values())
+    shop.start("ab")
+    assert run_lockstep("credentials denied --cluster shop") == "node c\nnode spare\n"
 
 
 def test_a_removed_node_stays_out_until_it_is_admitted(shop):
@@ -164,6 +192,7 @@ def test_strangers_and_clients_leave_the_log_and_the_members_their_descriptors(s
 
         flood()
         writer = shop.redis("a")
+        assert writer("CONFIG", "GET", "maxclients")[1] == b"512"
         replies = [log_in() for _ in range(600)]
         assert 400 < replies.count("OK") <= 512 and "max number of clients" in replies[-1]
         shop.stop("b")

@@ -39,6 +39,10 @@ def _raise_priority():
         autogroup.write_text(str(NICENESS))
 
 
+def build_slow_sync(path):
+    run("cc -O1 -pthread -o", path, Path(__file__).with_name("slow_sync.c"))
+
+
 class Node:
     """A host and its server. As under systemd, a server that fails starts again after a second."""
 
@@ -141,7 +145,7 @@ class Cluster(contextlib.AbstractContextManager):
         _raise_priority()
         os.umask(0o077)
         self.folder.mkdir()
-        run("cc -O1 -pthread -o", self.slow_sync, Path(__file__).with_name("slow_sync.c"))
+        build_slow_sync(self.slow_sync)
         for node in self.nodes:
             node.disk.mkdir()
             if self.has_file_systems:

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from .ports import LOOPBACK, free_ports, is_open
-from .processes import Process, end_together, print_log_ends
+from .processes import Process, end_together, print_log_ends, run_lockstep
 from .programs import LOCKSTEP
 from .resp import Connection, connect_when_serving
 from .waiting import until
@@ -75,6 +75,17 @@ class Store(contextlib.AbstractContextManager):
                 self.start(node)
         for node in self.nodes:
             connect_when_serving(self.ports[node], self.addresses[node], self.password).close()
+
+    def back_up(self, name, *options):
+        return run_lockstep("backup --cluster", self.cluster, "--to", self.path(name), *options, timeout=900)
+
+    def restore(self, name, *options):
+        """Ends the nodes, and replaces their directories by those from a backup."""
+        run_lockstep("restore", self.path(name), "--to", self.path("restored"), *options, timeout=900)
+        self.kill(*self.nodes)
+        for node in self.nodes:
+            shutil.rmtree(self.path(node), ignore_errors=True)
+            self.path(f"restored/node-{node}").rename(self.path(node))
 
     def connect(self, node):
         return Connection(self.ports[node], self.addresses[node], self.password)

@@ -145,17 +145,15 @@ class Region(Store):
         """Returns the arguments for `lockstep mirror promote`."""
         return "mirror", "promote", self.path("mirror"), "--name", "node-0", *options
 
-    def replace_directories(self, source):
-        """Ends the nodes, and gives them the state of a promoted or restored directory."""
+    def take_over(self):
+        """Ends the nodes, and starts them with the state of the promoted mirror."""
         self.kill(0, 1, 2, "mirror")
         for node in range(3):
             shutil.rmtree(self.path(node))
-        self.path(source).rename(self.path(0))
+        self.path("mirror").rename(self.path(0))
         for node in (1, 2):
             self.run("log", "prepare", self.path(0), "--name", f"node-{node}", "--to", self.path(node))
 
-    def take_over(self, source="mirror"):
-        self.replace_directories(source)
         self.start_all()
 
 
@@ -515,16 +513,15 @@ def test_a_backup_from_before_a_promotion_serves_only_with_the_number_of_promoti
         region.run("log", "backup", region.path(0), "--to", region.path("backup"))
         assert region.connect(0)("SET", "a", "late") == "OK"
         region.run(*region.promotion())
-        restore = "log", "restore", region.path("backup"), "--to", region.path("restored"), "--cluster", region.cluster, "--name=node-0"
+        region.kill("mirror")
 
-        region.run(*restore)
-        region.replace_directories("restored")
+        region.restore("backup")
         region.path("0.log").unlink()
         for node in range(3):
             region.start(node)
         assert region.processes[0].wait(TIMEOUT_SECONDS) != 0
         assert "promotions=1" in region.log(0)
 
-        region.run(*restore, "--promotions=1")
-        region.take_over("restored")
+        region.restore("backup", "--promotions=1")
+        region.start_all()
         assert region.connect(1)("GET", "a") == b"early"

@@ -191,14 +191,13 @@ def test_backup_during_a_demotion_can_be_restored(processes):
         client = cluster.connect(a)
         for key in keys:
             client.put(key, b"1")
-        cluster.operate(a, f"log backup {a.data} --to {cluster.folder}/backup")
+        cluster.operate(a, f"backup --to {cluster.folder}/backup")
     for node in cluster.nodes:
         node.kill()
         shutil.rmtree(node.data)
-    cluster.operate(a, f"log restore {cluster.folder}/backup --to {a.data} --cluster {cluster.name} --name a")
-    for node in a.others:
-        cluster.operate(a, f"log prepare {a.data} --name {node} --to {node.data}")
+    cluster.operate(a, f"restore {cluster.folder}/backup --to {cluster.folder}/restored")
     for node in cluster.nodes:
+        shutil.move(cluster.folder / "restored" / node.name, node.data)
         node.start()
     cluster.wait_until_serving(cluster.nodes, 20)
     assert cluster.connect(c)("EXISTS", *keys) == len(keys), "The restored store lacks keys."

@@ -17,7 +17,7 @@ import confluent_kafka.admin
 import lockstep
 
 from harness.resp import Connection, Error
-from soak.region import MOUNTS, NODES, PASSWORD
+from soak.region import MEMORY_LIMIT_MIB, MOUNTS, NODES, PASSWORD
 
 
 @contextlib.contextmanager
@@ -130,6 +130,21 @@ def files(region):
             assert error.errno in (errno.EIO, errno.ESTALE), error
 
 
+def archive(region):
+    """Files that are larger than a node's memory together are written once, and then read at random."""
+    count = MEMORY_LIMIT_MIB * 4 // 3
+    for number in range(count):
+        Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
+    while True:
+        time.sleep(0.5)
+        number = random.randrange(count)
+        try:
+            assert Path(MOUNTS[1], f"archive-{number}").read_bytes() == random.Random(number).randbytes(1 << 20), number
+            yield
+        except OSError as error:
+            assert error.errno in (errno.EIO, errno.ESTALE), error
+
+
 def locks(region):
     """Two Python clients, which are never connected anew, take turns with a lock. Its fencing token grows."""
     token = 0
@@ -162,4 +177,4 @@ def mirror(region):
             yield
 
 
-LOADS = [counters, values, stream, files, locks, pipeline, mirror]
+LOADS = [counters, values, stream, files, archive, locks, pipeline, mirror]

@@ -7,7 +7,9 @@ import shutil
 import signal
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
+from harness.cluster import build_slow_sync
 from harness.namespaces import Network
 from harness.ports import get_page
 from harness.processes import Process, end_together, run, run_lockstep
@@ -18,6 +20,7 @@ NODES = [f"node-{number}" for number in range(1, 6)]
 MOUNTS = ["left", "right"]
 PASSWORD = secrets.token_hex()
 MONITORING_PORT = 9400
+MEMORY_LIMIT_MIB = 450
 # The time that the region has to recover from a fault.
 RECOVERY_SECONDS = 180
 COMMAND_SECONDS = 300
@@ -68,10 +71,17 @@ class Region(contextlib.AbstractContextManager):
     def _make_disks(self):
         for name in ["mirror", *NODES, *MOUNTS]:
             os.mkdir(name)
-        run("mount -t tmpfs tmpfs mirror")
-        # Each node has a disk of its own, which a fault can fill.
-        for node in NODES:
-            run(f"mount -t tmpfs -o size=1g tmpfs {node}")
+        # Each node has a file system of its own on the real disk, which a fault can fill.
+        for name in ["mirror", *NODES]:
+            run(f"mkfs.ext4 -q -m 0 {name}.image 5G")
+            run(f"mount -o loop {name}.image {name}")
+            os.remove(f"{name}.image")
+            Path(f"{name}.delay").write_text("0")
+        build_slow_sync("slow_sync")
+
+    def target(self, node):
+        """Returns a node as the faults of `harness.faults` take it."""
+        return SimpleNamespace(host=self.hosts[node], disk=Path(node), process=self.processes[node], sync_delay_file=Path(f"{node}.delay"))
 
     def _make_certificates(self):
         run_lockstep("certificate authority --cluster soak --out authority")
@@ -86,6 +96,9 @@ class Region(contextlib.AbstractContextManager):
                 "LOCKSTEP_LISTEN": f"{self.hosts[name].address}:7400",
                 "LOCKSTEP_EXPECTING": str(len(NODES)),
                 "LOCKSTEP_FABRIC": "tcp",
+                "LOCKSTEP_MEMORY_LIMIT_BYTES": f"{MEMORY_LIMIT_MIB}MiB",
+                "LOCKSTEP_STORAGE_MEMORY_BYTES": "32MiB",
+                "LOCKSTEP_RECOVERY_WINDOW": "1m",
                 "LOCKSTEP_MIRROR": f"witness:{self._witness}",
                 "LOCKSTEP_MONITORING_PASSWORD": PASSWORD,
             }
@@ -102,9 +115,9 @@ class Region(contextlib.AbstractContextManager):
         if name in MOUNTS:
             return [LOCKSTEP, "mount", name]
         host = self.hosts[name]
-        options = f"--data {name}/data --bind {host.address} --kafka-port 9092 --shards 3 --files-history 32MiB"
+        options = f"--data {name}/data --bind {host.address} --kafka-port 9092 --shards 3 --on-disk --files-history 32MiB"
         options += f" --monitoring {host.address}:{MONITORING_PORT} --tls-certificate=port.pem --tls-key=port.key"
-        return host.command(LOCKSTEP, "store", *options.split())
+        return host.command("./slow_sync", f"{name}.delay", "/dev/null", LOCKSTEP, "store", *options.split())
 
     def end(self, *names, by=signal.SIGKILL):
         end_together([self.processes.pop(name) for name in names], by)

@@ -15,7 +15,7 @@ import traceback
 
 import pytest
 
-from harness.faults import false_clock
+from harness.faults import false_clock, full_disk, lossy_link, narrow_link, slow_disk, throttled_process
 from harness.processes import run, run_lockstep
 from harness.waiting import until
 from soak.loads import LOADS
@@ -45,6 +45,10 @@ class Faults:
             self.lost_disk,
             self.full_disk,
             self.wrong_clock,
+            self.slow_disk,
+            self.slow_link,
+            self.slow_process,
+            self.backup,
             self.resize,
             self.lost_fence,
             region.kill_workers,
@@ -91,11 +95,30 @@ class Faults:
 
     def full_disk(self):
         node = self.draw.choice(MORTALS)
-        with open(f"{node}/filler", "wb", buffering=0) as filler:
-            filler.write(bytes(shutil.disk_usage(node).total))
-        time.sleep(10)
-        self.region.end(node)
-        os.remove(filler.name)
+        with full_disk(self.region.target(node)):
+            time.sleep(10)
+            self.region.end(node)
+
+    def _slow_down(self, fault):
+        with fault(self.region.target(self.draw.choice(MORTALS))):
+            time.sleep(self.draw.uniform(3, 15))
+
+    def slow_disk(self):
+        self._slow_down(slow_disk)
+
+    def slow_link(self):
+        self._slow_down(self.draw.choice([lossy_link, narrow_link]))
+
+    def slow_process(self):
+        self._slow_down(throttled_process)
+
+    def backup(self):
+        """Takes an incremental backup during a failover."""
+        self.region.end(self.draw.choice(MORTALS))
+        base = "--base backup" if os.path.exists("backup") else ""
+        run_lockstep(f"backup --to next {base}", timeout=COMMAND_SECONDS)
+        shutil.rmtree("backup", ignore_errors=True)
+        os.rename("next", "backup")
 
     def wrong_clock(self):
         node = self.draw.choice(MORTALS)

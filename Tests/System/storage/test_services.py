@@ -49,11 +49,7 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(opti
         run("sync --file-system", store.folder, timeout=900)
         print(f"A join takes {join:.1f} s, and a plain copy {time.monotonic() - began:.1f} s.")
         shutil.rmtree(store.path("copy"))
-        for node in NODES:
-            run_lockstep(
-                f"log restore {store.path('backup')} --to {store.path(node)} --cluster {store.cluster} --name node-{node} --id 7",
-                timeout=900,
-            )
+        store.restore("backup")
         store.start_all()
         store.check(share)
 
@@ -130,13 +126,13 @@ def test_a_backup_links_the_intact_files_of_its_base():
     with DiskStore() as store:
         store.write_keys(range(100))
         assert store.connect(0)("SAVE") == "OK"
-        run_lockstep("log backup", store.path(0), "--to", store.path("first"))
+        store.back_up("first")
         os.truncate(max(store.path("first").glob("database-*"), key=os.path.getsize), 100)
         store.write_keys(range(100, 110))
-        run_lockstep("log backup", store.path(0), "--to", store.path("second"), "--base", store.path("first"))
+        store.back_up("second", "--base", store.path("first"))
         assert sum(status.st_size for status in map(os.stat, store.path("second").iterdir()) if status.st_nlink == 2) > 70 * MB
         shutil.rmtree(store.path("first"))
-        run_lockstep("log verify", store.path("second"))
+        run_lockstep("backup verify", store.path("second"))
 
 
 def test_keys_move_to_disk_one_node_after_the_other_and_then_between_shards():

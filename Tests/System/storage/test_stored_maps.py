@@ -116,20 +116,7 @@ def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shel
     run("sync --file-system", shelves.data, timeout=900)
     print(f"A join takes {join:.1f} s, and a plain copy {time.monotonic() - began:.1f} s.")
     shutil.rmtree(shelves.data)
-    for name in NAMES:
-        run_lockstep(
-            "log restore",
-            tmp_path / "backup",
-            "--to",
-            shelves.data / name,
-            "--cluster",
-            shelves.cluster,
-            "--name",
-            name,
-            "--id",
-            7,
-            timeout=900,
-        )
+    run_lockstep("restore", tmp_path / "backup", "--to", shelves.data, timeout=900)
     shelves.start()
     assert shelves.check(keys) == keys
 

@@ -50,10 +50,10 @@ def test_a_rolling_restart_the_monitoring_port_a_backup_and_a_restore_work(start
         code, text = get_page(LOOPBACK, monitoring_port + 2, path, timeout=60)
         assert code == 200 and expected in text
 
-    run_lockstep(f"log backup {tmp_path}/data/node-1 --to {tmp_path}/backup")
+    run_lockstep(f"backup --cluster store-{port} --to {tmp_path}/backup")
     connect_when_serving(port)("SET", "later", 1)
     store.end()
-    run_lockstep(f"log restore {tmp_path}/backup --to {tmp_path}/restored/node-1 --cluster store-{port} --name node-1")
+    run_lockstep(f"restore {tmp_path}/backup --to {tmp_path}/restored")
     start_store(tmp_path / "restored", restored_port, "--nodes=3")
     assert connect_when_serving(restored_port + 2)("MGET", "restarts", "later") == [b"3", None]
 

@@ -1,13 +1,11 @@
 """Restores a store from a backup while two consumer groups and an idempotent producer keep running."""
 
 import asyncio
-import shutil
 
 import aiokafka
 import confluent_kafka as confluent
 
-from harness.processes import run_lockstep
-from harness.store import NODES, KafkaStore
+from harness.store import KafkaStore
 from harness.waiting import until
 
 
@@ -61,16 +59,6 @@ class Groups:
         await self.aiokafka.commit()
 
 
-def restore(store, backup):
-    store.kill(*NODES)
-    for node in NODES:
-        shutil.rmtree(store.path(node))
-    run_lockstep(f"log restore {backup} --to {store.path(0)} --cluster {store.cluster} --name node-0")
-    for node in NODES[1:]:
-        run_lockstep(f"log prepare {store.path(0)} --name node-{node} --to {store.path(node)}")
-    store.start_all()
-
-
 def test_after_a_restore_the_producer_goes_on_and_the_groups_skip_no_record():
     with KafkaStore() as store, asyncio.Runner() as runner:
         settings = {"bootstrap.servers": ",".join(store.brokers), "log_level": 0}
@@ -78,14 +66,15 @@ def test_after_a_restore_the_producer_goes_on_and_the_groups_skip_no_record():
         write(producer, "old", 10)
         groups = Groups(settings, runner)
         groups.read("old", 10)
-        run_lockstep(f"log backup {store.path(0)} --to {store.path('backup')}")
+        store.back_up("backup")
         write(producer, "lost", 50)
         groups.read("lost", 50)
 
         # The consumer fetches again only when new records have taken the offsets that it has passed.
         partitions = groups.confluent.assignment()
         groups.confluent.pause(partitions)
-        restore(store, store.path("backup"))
+        store.restore("backup")
+        store.start_all()
         write(producer, "new", 100)
         groups.confluent.resume(partitions)
         groups.read("new", 100)

@@ -31,6 +31,9 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     /// An operator's order, of which a connection carries one.
     case order(NodeOrder)
     case orderAnswer(NodeOrder.Answer)
+    /// A step of a backup. The next step waits for the reply.
+    case backup(BackupRequest)
+    case backupReply(BackupReply)
 }
 
 extension ClientMessage: ControlMessage {
@@ -42,7 +45,9 @@ extension ClientMessage: ControlMessage {
         case .request(let number, let request): request.orderedSession?.nonce ?? number
         case .answer(let number, _), .refusal(let number, _, _), .said(let number, _, _, _): number
         case .change(let session, _, _): session.nonce
-        case .handshake, .hello, .reject, .members, .replicas, .unwatch, .ping, .pong, .order, .orderAnswer: 0
+        case .handshake, .hello, .reject, .members, .replicas, .unwatch, .ping, .pong, .order, .orderAnswer, .backup,
+            .backupReply:
+            0
         }
     }
 
@@ -63,7 +68,8 @@ extension ClientMessage: ControlMessage {
         case .said(_, let rank, let node, let outcome):
             (0..<ControlLimit.membersMax).contains(rank) && node.isValid && outcome.isValid
         case .order(let order): order.mayBeRemote
-        case .change, .unwatch, .ping, .pong, .orderAnswer: true
+        case .backup(let request): request.isValid
+        case .change, .unwatch, .ping, .pong, .orderAnswer, .backupReply: true
         }
     }
 }

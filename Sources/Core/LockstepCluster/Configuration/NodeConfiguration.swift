@@ -95,6 +95,11 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The directory in which this node keeps its durable groups (``GroupOptions/durability``). It is created if it is missing,
     /// and belongs to this node's name and cluster from then on.
     public var dataDirectory: String?
+    /// The time for which this node keeps the history of all durable groups, so that `lockstep restore --until` can undo a mistake; nil
+    /// keeps only each group's ``GroupOptions/SnapshotPolicy/retention``. Give all nodes the same window.
+    ///
+    /// Neither deleted data nor a full disk shortens the window. So the disk needs room for all updates of that time.
+    public var recoveryWindow: Duration?
     /// Lets a mirror in another region follow the durable groups, and chooses the fence between the regions; nil for no mirror. Give all
     /// nodes the same policy.
     public var mirror: Mirroring?
@@ -196,6 +201,10 @@ public struct NodeConfiguration: Sendable, Hashable {
         }
         if let bytes = memoryLimitBytes {
             try Self.require(bytes > 0, "`memoryLimitBytes` is \(bytes); it must be positive, or nil.")
+        }
+        if let recoveryWindow {
+            try Self.require(
+                recoveryWindow > .zero, "`recoveryWindow` is \(recoveryWindow); it must be positive, or nil.")
         }
         try pollers.check()
         try labels.located.check()

@@ -9,7 +9,7 @@ import Synchronization
 @_spi(Services)
 public final class ConnectionBudget: Sendable {
     /// The budget of this process.
-    public static let shared = ConnectionBudget { Int(getdtablesize()) }
+    public static let shared = ConnectionBudget()
 
     /// The most descriptors that are kept for files. Below twice this number, half of the limit is kept.
     private static let reserveMax = 2048
@@ -62,13 +62,10 @@ public final class ConnectionBudget: Sendable {
     }
 
     private let state = Mutex(State())
-    private let processLimit: @Sendable () -> Int
-
-    init(processLimit: @escaping @Sendable () -> Int) { self.processLimit = processLimit }
 
     /// The number of descriptors for connections.
     public var size: Int {
-        let limit = processLimit()
+        let limit = Int(getdtablesize())
         return limit - min(limit / 2, Self.reserveMax)
     }
 

@@ -8,14 +8,15 @@ import LockstepLog
 struct LogBackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Make a consistent backup of a data directory. Its node may be running.",
+        abstract:
+            "Back up a single data directory, for example while its cluster cannot run. Otherwise use 'lockstep backup'.",
         discussion: """
             The backup contains every answered update of each group of which the node is a holder, that is, a voting \
             replica with the state. Until the whole backup is verified and on disk, it contains a file named \
             'unfinished'.
 
             If the node is not a holder of some group in its directory, the command names that group and exits with \
-            2. The backup is then valid for the other groups only, so back up a holder of that group as well.
+            2. The backup is then valid for the other groups only.
             """
     )
 
@@ -24,12 +25,6 @@ struct LogBackupCommand: ParsableCommand {
 
     @Option(help: "The directory to write the backup to. It must be new or empty.")
     var to: String
-
-    @Option(
-        help: ArgumentHelp(
-            "An earlier backup of this node, on the same file system as the new backup. Unchanged files of rows become hard links instead of copies. Each backup stays complete by itself.",
-            valueName: "directory"))
-    var base: String?
 
     func run() throws {
         let owner = try LogCommand.open(directory).manifest.owner
@@ -45,12 +40,13 @@ struct LogBackupCommand: ParsableCommand {
         }
         // A running node deletes files, which the copy can still read if it has opened them first.
         OpenFiles.raiseLimit()
-        try LogCommand.copy(to: to, after: base.map(Self.openBackup)) { copy in
+        try DirectoryCopy(on: LocalDisk(to)).showingProgress(in: to) { copy in
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)
                 var manifest = Manifest(owner: owner, identity: .random(in: 1 ... .max))
                 manifest.denials = source.manifest.denials?.revocations
-                manifest.backupTime = lockstep_realtime_ns()
+                manifest.lastDeletionTime = source.manifest.lastDeletionTime
+                manifest.backupTime = source.manifest.backupTime ?? lockstep_realtime_ns()
                 manifest.incompleteGroups = source.manifest.groupsNotHeld
                 try copy.fill(from: source, as: manifest, coding: .wire)
             }
@@ -61,14 +57,6 @@ struct LogBackupCommand: ParsableCommand {
             throw ProgramExit(code: 2)
         }
         Terminal.write("The backup in \"\(to)\" is complete and verified.\n\(backup.summary)")
-    }
-
-    private static func openBackup(_ path: String) throws -> LogStore {
-        let store = try LogCommand.open(path)
-        guard store.manifest.backupTime != nil else {
-            throw ProgramFailure("--base is \"\(path)\", which is a data directory. Name an earlier backup.")
-        }
-        return store
     }
 
     /// Copies again as long as each attempt finds other damage, because a running node has freed another file. Real damage
@@ -92,10 +80,7 @@ extension Manifest {
     /// The groups of which this directory may lack answered updates, because it is not among their holders.
     fileprivate var groupsNotHeld: [String] {
         guard backupTime == nil else { return incompleteGroups ?? [] }
-        return sortedGroups.filter { _, history in
-            // A restored directory has entries and no holders.
-            history.stored.vote.sets.last.map { $0.holders[identity] == nil } ?? (history.end.index == 0)
-        }.map(\.key)
+        return sortedGroups.filter { !holds($0.value) }.map(\.key)
     }
 
     /// One line for each group of which a backup may lack answered updates, with the next step.

@@ -8,10 +8,10 @@ import LockstepLog
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Inspect, verify, back up and restore the data directories of durable groups.",
+        abstract: "Inspect, verify and repair the data directories of durable groups.",
         subcommands: [
             LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogBackupCommand.self,
-            LogRestoreCommand.self, LogPrepareCommand.self, LogReplayCommand.self, LogRecoverCommand.self,
+            LogPrepareCommand.self, LogReplayCommand.self, LogRecoverCommand.self,
             LogSkipCommand.self,
             LogPruneCommand.self, LogKeygenCommand.self,
         ]
@@ -40,22 +40,6 @@ struct LogCommand: ParsableCommand {
             until: { !$0.manifest.groups.values.contains(where: \.isDamaged) })
     }
 
-    /// Fills a new directory. The error of a failed copy also names the files that it leaves.
-    static func copy(to path: String, after base: LogStore? = nil, _ fill: (DirectoryCopy) throws -> Void) throws {
-        var copy = try DirectoryCopy(on: LocalDisk(path))
-        let line = ProgressLine()
-        defer { line.clear() }
-        copy.base = base
-        copy.noteProgress = { progress in
-            switch progress {
-            case .copying(let done, let total): line.show("Copying: \(done >> 20) of \(total >> 20) MiB")
-            case .verifying: line.show("Verifying the copy")
-            }
-        }
-        do { try fill(copy) } catch {
-            throw ProgramFailure("\(error)\nThe copy in \"\(path)\" is unfinished: remove it before you try again.")
-        }
-    }
 }
 
 extension GroupHistory {

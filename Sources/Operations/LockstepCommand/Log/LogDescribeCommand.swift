@@ -17,7 +17,8 @@ struct LogDescribeCommand: ParsableCommand {
         let kind =
             manifest.backupTime.map { "Backup of \(time($0)), from" }
             ?? "Data directory \(manifest.identity.hexadecimal) of"
-        Terminal.writeLine("\(kind) node \"\(manifest.owner.node)\" of cluster \"\(manifest.owner.cluster)\"")
+        let node = manifest.backup == nil ? "node \"\(manifest.owner.node)\" of " : ""
+        Terminal.writeLine("\(kind) \(node)cluster \"\(manifest.owner.cluster)\"")
         if let file = manifest.damagedFile { Terminal.writeLine("\(file) was found damaged, and is kept.") }
         for (name, history) in manifest.sortedGroups {
             Terminal.writeLine(

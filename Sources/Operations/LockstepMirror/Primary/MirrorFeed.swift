@@ -19,7 +19,7 @@ final class MirrorFeed {
 
     /// The outcome of a **survey**, in which the node's pollers read the ends of their logs.
     fileprivate enum SurveyOutcome {
-        case current(MirroredNode.Survey)
+        case current(LogSurvey)
         /// The node may have been left out of its cluster, and so knows nothing for sure.
         case outdated
     }
@@ -316,7 +316,7 @@ final class MirrorFeed {
         unfinished.connection.link.send([.report(report)])
     }
 
-    private func complete(_ report: inout Report, with survey: MirroredNode.Survey, for mirror: Connection) {
+    private func complete(_ report: inout Report, with survey: LogSurvey, for mirror: Connection) {
         let groups = logStatuses(in: survey)
         report.changed = groups.filter { mirror.reportedGroups[$0.key] != $0.value }
         report.removed = mirror.reportedGroups.keys.filter { groups[$0] == nil }
@@ -333,7 +333,7 @@ final class MirrorFeed {
     }
 
     /// Returns the status of each group. A group on this node's disk is dormant unless the survey says otherwise.
-    private func logStatuses(in survey: MirroredNode.Survey) -> [String: LogStatus] {
+    private func logStatuses(in survey: LogSurvey) -> [String: LogStatus] {
         var groups = node.manifest.groups.mapValues { history in
             LogStatus.dormant(origin: history.stored.vote.origin, version: history.end.version)
         }
@@ -341,7 +341,7 @@ final class MirrorFeed {
             groups[group] = .expected
         }
         for (group, log) in survey.held {
-            groups[group] = .held(origin: log.origin, end: log.end)
+            groups[group] = .held(origin: log.origin, end: log.end.index)
         }
         return groups
     }

@@ -15,7 +15,7 @@ protocol PrimaryNode: Sendable {
     func change(_ body: @escaping @Sendable (inout Manifest) -> Void) throws
     func endAsSuperseded()
     func endAsSuperseded(after answer: @escaping @Sendable () -> Void) throws
-    func survey(then done: @escaping @Sendable (MirroredNode.Survey?) -> Void)
+    func survey(then done: @escaping @Sendable (LogSurvey?) -> Void)
 }
 
 extension MirroredNode: PrimaryNode {}

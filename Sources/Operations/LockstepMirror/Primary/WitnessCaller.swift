@@ -106,7 +106,7 @@ final class WitnessCaller {
             return
         }
         node.logger.critical(
-            "the witness serves only a cluster with more promotions; to restore an older backup on purpose, use `lockstep log restore --promotions`",
+            "the witness serves only a cluster with more promotions; to restore an older backup on purpose, use `lockstep restore --promotions`",
             metadata: ["promotions": "\(leastPromotions)"])
         try keeper.supersede(at: now())
         node.endAsSuperseded()

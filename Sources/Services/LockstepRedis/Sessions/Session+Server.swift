@@ -61,7 +61,7 @@ extension Session {
             ]
         case "Clients":
             return [
-                "connected_clients": sessions.count, "maxclients": server.configuration.connectionsMax,
+                "connected_clients": sessions.count, "maxclients": server.configuration.effectiveConnectionsMax,
                 "blocked_clients": sessions.count { $0.waiter?.isBlocked == true },
                 "pubsub_clients": sessions.count { !$0.subscriber.topics.isEmpty },
                 "watching_clients": sessions.count { !$0.watched.isEmpty },
@@ -181,7 +181,7 @@ extension Session {
                 "appendonly": server.dispatcher.runner.isDurable ? "yes" : "no", "appendfsync": "always", "save": "",
                 "timeout": "0",
                 "latency-monitor-threshold": "0",
-                "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
+                "port": "\(server.port)", "maxclients": "\(server.configuration.effectiveConnectionsMax)",
                 "proto-max-bulk-len": "\(CommandRunner.argumentBytesMax)",
             ].merging(server.dispatcher.hasSeveralShards ? [Parameter.clusterEnabled.rawValue: "yes"] : [:]) { $1 }
         }

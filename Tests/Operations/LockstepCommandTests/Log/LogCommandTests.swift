@@ -82,16 +82,14 @@ struct LogCommandTests {
             try await logs.expect("verify @a @b @backup", says: "agree")
             try await notes[0].add("after")
         }
-        for name in names {
-            try await logs.expect("restore @backup --to @\(name)2 --cluster \(logs.cluster) --name \(name) --id 7")
-        }
-        try await logs.run("a2", "b2") { notes in
+        try await logs.expect("restore @backup --to @new --nodes \(names.joined(separator: " "))")
+        try await logs.run("new/a", "new/b") { notes in
             try await notes[0].add("anew")
             for handle in notes { #expect(try await handle.all() == ["before", "anew"]) }
         }
-        try await logs.expect("verify @a2 @b2", says: "agree")
-        try await logs.expect("verify @a2 @b", code: 3, says: "different origins")
-        let error = await #expect(throws: LockstepError.self) { try await logs.run("a2", "b") }
+        try await logs.expect("verify @new/a @new/b", says: "agree")
+        try await logs.expect("verify @new/a @b", code: 3, says: "different origins")
+        let error = await #expect(throws: LockstepError.self) { try await logs.run("new/a", "b") }
         #expect(error?.message.contains("another history") == true)
     }
 
@@ -108,7 +106,7 @@ struct LogCommandTests {
         spare.close()
         let lines = try await logs.expect("backup @b --to @backup", code: 2, says: "Use a backup of a for it.")
         #expect(!lines.joined().contains("complete and verified"))
-        try await logs.expect("restore @backup --to @b2 --cluster c --name b", says: "has no state of \"notes\"")
+        try await logs.expect("restore @backup --to @new", says: "has no state of \"notes\"")
     }
 
     @Test("A backup overwrites nothing, cannot start a node, and cannot be restored if unfinished")
@@ -119,12 +117,12 @@ struct LogCommandTests {
         }
         try await logs.expect("backup @a --to @archive")
         try await logs.expect("backup @a --to @archive", code: 1, says: "not empty")
-        try await logs.expect("restore @archive --to @a --cluster c --name a", code: 1, says: "not empty")
+        try await logs.expect("restore @archive --to @a", code: 1, says: "not empty")
         let error = await #expect(throws: LockstepError.self) { try await logs.run("archive") }
         #expect(error?.message.contains("is a backup") == true)
         try logs.alter("first", in: "a", files: "segment")
         let lines = try await logs.expect("backup @a --to @broken", code: 1, says: "/a/segment")
         #expect(lines.last?.hasSuffix("/broken\" is unfinished: remove it before you try again.") == true)
-        try await logs.expect("restore @broken --to @a2 --cluster c --name a", code: 1, says: "unfinished")
+        try await logs.expect("restore @broken --to @new", code: 1, says: "unfinished")
     }
 }

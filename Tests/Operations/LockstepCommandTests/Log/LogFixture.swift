@@ -33,7 +33,8 @@ final class LogFixture: Sendable {
     ) async throws {
         let joins = directories.map { directory in
             var configuration = NodeConfiguration(
-                cluster: cluster, name: String(directory.prefix(1)), expecting: directories.count,
+                cluster: cluster, name: String(URL(filePath: directory).lastPathComponent.prefix(1)),
+                expecting: directories.count,
                 dataDirectory: self[directory])
             configuration.failureTimeout = .seconds(2)
             configuration.key = .secret(Array(repeating: 7, count: 32))
@@ -56,13 +57,14 @@ final class LogFixture: Sendable {
         if let failure { throw failure }
     }
 
-    /// Runs `lockstep log`, and expects an exit code and a text. A word that begins with @ is a path in the folder.
+    /// Runs `lockstep log` or `lockstep restore`, and expects an exit code and a text. A word that begins with @ is a path in the folder.
     @discardableResult
     func expect(
         _ command: String, code: Int32 = 0, says text: String? = nil, sourceLocation: SourceLocation = #_sourceLocation
     ) async throws -> [String] {
         let run = try await CommandRun(
-            ["log"] + command.split(separator: " ").map { $0.first == "@" ? self["\($0.dropFirst())"] : "\($0)" })
+            (command.hasPrefix("restore") ? [] : ["log"])
+                + command.split(separator: " ").map { $0.first == "@" ? self["\($0.dropFirst())"] : "\($0)" })
         #expect(run.status == .code(code), "\(run.text)", sourceLocation: sourceLocation)
         if let text { #expect(run.text.contains(text), sourceLocation: sourceLocation) }
         return run.lines

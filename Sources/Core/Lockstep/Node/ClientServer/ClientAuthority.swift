@@ -5,6 +5,12 @@ package struct ClientAuthority: Sendable {
     /// Carries out an operator's order; nil if the node has ended.
     let answer: @Sendable (NodeOrder, _ author: String) async -> NodeOrder.Answer?
 
+    /// Begins a backup, which lasts until the result is released; nil if the node has ended.
+    let beginBackup: @Sendable (_ author: String) -> Backup?
+
+    typealias Backup = @Sendable (BackupRequest, _ reply: @escaping @Sendable (BackupReply) -> Void) -> Void
+
     /// The authority of a simulated node, which serves only the cluster key and takes no orders.
-    package static let clusterKeyOnly = ClientAuthority(isRevoked: { _ in nil }, answer: { _, _ in nil })
+    package static let clusterKeyOnly = ClientAuthority(
+        isRevoked: { _ in nil }, answer: { _, _ in nil }, beginBackup: { _ in nil })
 }

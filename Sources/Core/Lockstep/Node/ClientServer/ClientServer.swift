@@ -69,6 +69,7 @@ package final class ClientGuest: SocketLink {
     /// The client's rights; nil if it has the cluster key.
     var grant: Grant? { connection.handshake.grant }
     var hasGivenOrder = false
+    var backup: ClientAuthority.Backup?
     var unanswered = 0
     /// The size of the client's largest recent result.
     var usualResultBytes = 0
@@ -98,8 +99,8 @@ package final class ClientGuest: SocketLink {
     init(_ socket: any ControlSocket, _ handshake: Handshake) { connection = Connection(socket, handshake) }
 
     package var expiry: Int64 {
-        isKnown
-            ? connection.heardAt + ClientLimit.silenceNanoseconds
-            : connection.openedAt + ControlLimit.silenceNanoseconds
+        guard isKnown else { return connection.openedAt + ControlLimit.silenceNanoseconds }
+        return connection.heardAt
+            + (backup == nil ? ClientLimit.silenceNanoseconds : BackupRequest.silenceMax.nanoseconds)
     }
 }

@@ -65,6 +65,7 @@ package final class ClientServerLoop: SocketLoop {
     package func close(_ guest: ClientGuest) {
         guard sockets.remove(guest) else { return }
         guest.connection.close()
+        guest.backup = nil
         for (_, way) in guest.ways.sorted(by: {
             ($0.key.group.name, $0.key.isPassing ? 1 : 0) < ($1.key.group.name, $1.key.isPassing ? 1 : 0)
         }) { way.finish() }
@@ -95,6 +96,8 @@ package final class ClientServerLoop: SocketLoop {
             begin(request, as: number, of: guest)
         case .order(let order) where guest.isKnown && !guest.hasGivenOrder:
             begin(order, of: guest)
+        case .backup(let request) where guest.isKnown && guest.unanswered == 0:
+            begin(request, of: guest)
         case .ping where guest.isKnown:
             send(hasMajority ? .pong : members(), on: guest)
         case .unwatch(let session) where guest.isKnown:
@@ -119,16 +122,34 @@ package final class ClientServerLoop: SocketLoop {
         return false
     }
 
-    private func begin(_ order: NodeOrder, of guest: ClientGuest) {
+    /// Describes an operator for the log. Ends the connection, and returns nil, for a client.
+    private func checkOperator(_ guest: ClientGuest) -> String? {
         let name = guest.name ?? ""
         guard guest.grant?.role != .client else {
-            return reject(
-                guest, .refused,
-                "\"\(name)\" has the credentials of a client. Give this order with those of an operator.")
+            reject(
+                guest, .cluster,
+                "\"\(name)\" has the credentials of a client. Run this command with those of an operator.")
+            return nil
         }
+        return guest.grant == nil ? "\(name), with the cluster key" : "the operator \(name)"
+    }
+
+    private func begin(_ request: BackupRequest, of guest: ClientGuest) {
+        guard let author = checkOperator(guest) else { return }
+        guard drained == nil, let backup = guest.backup ?? authority.beginBackup(author) else {
+            return send(.backupReply(.refusal("It leaves.")), on: guest)
+        }
+        guest.backup = backup
+        guest.unanswered += 1
+        backup(request) { [orders = sockets.orders, number = guest.connection.number] in
+            orders.give(.reply(to: number, .backupReply($0)))
+        }
+    }
+
+    private func begin(_ order: NodeOrder, of guest: ClientGuest) {
+        guard let author = checkOperator(guest) else { return }
         guest.hasGivenOrder = true
         guest.unanswered += 1
-        let author = guest.grant == nil ? "\(name), with the cluster key" : "the operator \(name)"
         Task { [authority, orders = sockets.orders, number = guest.connection.number] in
             if let answer = await authority.answer(order, author) {
                 orders.give(.reply(to: number, .orderAnswer(answer)))
@@ -341,7 +362,7 @@ package final class ClientServerLoop: SocketLoop {
         case .refusal(let number, _, _):
             guest.longRequests.remove(number)
             tell(message, to: guest)
-        case .orderAnswer: tell(message, to: guest)
+        case .orderAnswer, .backupReply: tell(message, to: guest)
         default: preconditionFailure("a reply must answer a request")
         }
         guest.unanswered -= 1

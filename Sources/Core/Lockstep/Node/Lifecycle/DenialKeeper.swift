@@ -1,7 +1,8 @@
 import LockstepLog
+import Synchronization
 
 /// One incarnation's part in revoking credentials and in keeping removed nodes out. `docs/internals/handshake.md` has the rules.
-struct DenialKeeper: Sendable {
+final class DenialKeeper: Sendable {
     private static let subjectsPerMessage = 50
 
     private let registry: GroupRegistry
@@ -9,6 +10,8 @@ struct DenialKeeper: Sendable {
     private let configuration: NodeConfiguration
     /// The denials with which this node has joined.
     private let stored: Denials
+    /// True once all members of one view have reported their denials. After a restart, only another node may know of a revocation.
+    private let hasHeardAll = Atomic(false)
 
     init(registry: GroupRegistry, catalogue: CatalogueFeed, configuration: NodeConfiguration) {
         self.registry = registry
@@ -20,10 +23,13 @@ struct DenialKeeper: Sendable {
     /// All denials that this node knows.
     var denials: Denials { stored.merging(catalogue.denials ?? Denials()) }
 
-    /// Returns true if credentials are revoked; nil until this node has the catalogue.
+    /// Returns true if credentials are revoked; nil while this node cannot tell.
     func isRevoked(_ name: String) -> Bool? {
-        let subject = Denials.Subject.credentials(name)
-        return catalogue.denials.map { $0.denies(subject) || stored.denies(subject) }
+        if !hasHeardAll.load(ordering: .acquiring) {
+            guard let (state, view) = catalogue.latest, state.denialLedger.isComplete(in: view) else { return nil }
+            hasHeardAll.store(true, ordering: .releasing)
+        }
+        return catalogue.denials?.denies(.credentials(name))
     }
 
     // MARK: - Orders
@@ -36,12 +42,12 @@ struct DenialKeeper: Sendable {
                 "A restart would undo the revocation, because this node has no data directory. Ask a node that has one, or change the cluster key."
             )
         }
-        let view = try await settle(change(.credentials(name), isDenied: true), by: deadline)
-        guard view.members.count(where: \.role.hosts) > configuration.expecting / 2 else {
+        let (state, view) = try await settle(change(.credentials(name), isDenied: true), by: deadline)
+        guard state.denialLedger.durableCount(in: view) > configuration.expecting / 2 else {
             throw LockstepError(
                 .outcomeUnknown,
                 """
-                The members refuse "\(name)" now, but they are no majority of the \(configuration.expecting) expected nodes, so a \
+                The members refuse "\(name)" now, but their data directories are no majority of the \(configuration.expecting) expected nodes, so a \
                 restart could undo that. Start the missing nodes, and repeat the command.
                 """)
         }
@@ -49,6 +55,7 @@ struct DenialKeeper: Sendable {
 
     /// Returns the change for an order.
     func change(_ subject: Denials.Subject, isDenied: Bool) throws(LockstepError) -> Denials {
+        let denials = denials
         guard denials.hasRoom(for: subject) else {
             throw LockstepError(
                 .notExecuted,
@@ -58,11 +65,10 @@ struct DenialKeeper: Sendable {
         return denials.change(subject, isDenied: isDenied)
     }
 
-    /// Makes a change, and returns the view in which all members have recorded it.
+    /// Makes a change, and returns the reading in which all members have recorded it.
     @discardableResult
-    func settle(_ change: Denials, by deadline: Int64) async throws -> ClusterView {
-        try await registry.catalogueQueue.call(
-            CatalogueUpdate.denial(.merge(change)).encoded(), deadline: deadline, returning: Void.self)
+    func settle(_ change: Denials, by deadline: Int64) async throws -> CatalogueFeed.Reading {
+        try await registry.send(.denial(.merge(change)), by: deadline)
         let reading = try await catalogue.first(by: deadline) {
             $0.state.denialLedger.denials.includes(change) && $0.state.denialLedger.isSettled(in: $0.view)
         }
@@ -71,7 +77,7 @@ struct DenialKeeper: Sendable {
                 .outcomeUnknown,
                 "Not all members have recorded the order in time. Check their disks, and repeat the command.")
         }
-        return reading.view
+        return reading
     }
 
     // MARK: - Following the catalogue
@@ -84,7 +90,9 @@ struct DenialKeeper: Sendable {
                 "An operator has removed this node. Let it join with `lockstep admit \(configuration.name)`.")
         }
         guard stored.version > 0 else { return }
-        guard try await catalogue.first(by: deadline, where: { $0.state.denialLedger.denials.includes(stored) }) != nil
+        guard
+            try await catalogue.first(by: deadline, where: { $0.state.denialLedger.denials.includes(self.stored) })
+                != nil
         else {
             throw LockstepError(
                 .timedOut,
@@ -103,6 +111,7 @@ struct DenialKeeper: Sendable {
             try await registry.report(.denial(.merge(part)))
         }
         var version = 0
+        try await reportRecorded(version)
         while true {
             let common = try await catalogue.first { $0.state.denialLedger.denials.version > version }.state
                 .denialLedger.denials
@@ -113,7 +122,12 @@ struct DenialKeeper: Sendable {
                 try await log.write { store in try store.change { $0.denials = all } }
             }
             version = common.version
-            if configuration.role.hosts { try await registry.report(.denial(.recorded(version: version))) }
+            try await reportRecorded(version)
         }
+    }
+
+    private func reportRecorded(_ version: Int) async throws {
+        guard configuration.role.hosts else { return }
+        try await registry.report(.denial(.recorded(version: version, isDurable: registry.pollers.log != nil)))
     }
 }

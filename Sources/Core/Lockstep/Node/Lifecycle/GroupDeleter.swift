@@ -40,7 +40,7 @@ struct GroupDeleter: Sendable {
                 """)
         }
         let known = state.deletions.all(of: group)
-        try await send(.request(group: group.name), by: deadline)
+        try await registry.send(.deletion(.request(group: group.name)), by: deadline)
         registry.logger.notice("a group is deleted", metadata: ["group": "\(group)"])
         do {
             let done = try await catalogue.first(by: deadline) {
@@ -90,11 +90,6 @@ struct GroupDeleter: Sendable {
             \(members) have not confirmed in time which groups are deleted. Check with `lockstep status` that a majority is \
             running, and check their disks.
             """)
-    }
-
-    private func send(_ update: Deletions.Update, by deadline: Int64) async throws {
-        try await registry.catalogueQueue.call(
-            CatalogueUpdate.deletion(update).encoded(), deadline: deadline, returning: Void.self)
     }
 
     private func report(_ update: Deletions.Update) async throws { try await registry.report(.deletion(update)) }
@@ -194,11 +189,16 @@ struct GroupDeleter: Sendable {
 }
 
 extension GroupRegistry {
+    /// Sends an update to the catalogue, and waits until it has run.
+    func send(_ update: CatalogueUpdate, by deadline: Int64) async throws {
+        try await catalogueQueue.call(update.encoded(), deadline: deadline, returning: Void.self)
+    }
+
     /// Sends an update that may run twice, until it has run.
     func report(_ update: CatalogueUpdate) async throws {
         while true {
             do {
-                return try await catalogueQueue.call(update.encoded(), deadline: .max, returning: Void.self)
+                return try await send(update, by: .max)
             } catch let error as LockstepError where error.isUnavailable && !error.isMemberOut {
                 try await sleep(for: .milliseconds(10))
             }

@@ -6,7 +6,8 @@ extension Incarnation {
         let view = membership.view
         let denial = try denialKeeper.change(.node(name), isDenied: true)
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
-            if name != view.me.name, try await hasVoter(name) {
+            let isVoter = try await hasVoter(name)
+            if name != view.me.name, isVoter || isForced {
                 // A slow disk must not leave the node denied and still a voter.
                 async let settled = denialKeeper.settle(denial, by: (NodeOrder.timeout * 3 / 4).deadline)
                 try await retire(name)
@@ -15,12 +16,12 @@ extension Incarnation {
             }
             throw LockstepError(
                 .invalidConfiguration,
-                "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them, and `lockstep status` the voters."
+                "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them, and `lockstep status` the voters. To keep another node out, add --force."
             )
         }
         if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
         try await membership.remove(member)
-        // Not awaited: a member that hangs holds up the catalogue until it has left.
+        // Not awaited: a member that hangs holds up the catalogue until it has left. The command repeats its order then.
         registry.pollers.first.run { loop in
             loop.announce(.denial(.merge(denial)))
             loop.announce(.retired(node: name))
@@ -39,9 +40,7 @@ extension Incarnation {
 
     /// Takes a node out of the voters of all durable groups. A node that merely ends stays a voter.
     func retire(_ name: String) async throws {
-        try await registry.catalogueQueue.call(
-            CatalogueUpdate.retired(node: name).encoded(), deadline: (NodeOrder.timeout / 2).deadline,
-            returning: Void.self)
+        try await registry.send(.retired(node: name), by: (NodeOrder.timeout / 2).deadline)
     }
 
     private func hasVoter(_ name: String) async throws -> Bool {

@@ -122,9 +122,13 @@ final class Incarnation: Sendable {
 
     /// Starts serving clients, which call groups without being members.
     private func serveClients(_ configuration: NodeConfiguration) {
-        let authority = ClientAuthority(isRevoked: denialKeeper.isRevoked) { [weak self] in
-            await self?.answer($0, of: $1)
-        }
+        let authority = ClientAuthority(
+            isRevoked: denialKeeper.isRevoked,
+            answer: { [weak self] in await self?.answer($0, of: $1) },
+            beginBackup: { [weak self] author in
+                guard let self else { return nil }
+                return BackupSource(self, for: author).answer
+            })
         do {
             let server = try ClientServer(
                 configuration, registry, authority, membership.views, majority: membership.majority.stream,
@@ -156,9 +160,7 @@ final class Incarnation: Sendable {
     /// Lets a durable group go on without the holders that it waits for.
     func acceptLoss(in group: String) async throws {
         logger.warning("an operator accepts the loss of updates", metadata: ["group": "\(group)"])
-        try await registry.catalogueQueue.call(
-            CatalogueUpdate.durable(group: group, .acceptLoss).encoded(), deadline: (NodeOrder.timeout / 2).deadline,
-            returning: Void.self)
+        try await registry.send(.durable(group: group, .acceptLoss), by: (NodeOrder.timeout / 2).deadline)
     }
 
     /// The reason why the node is out of its cluster, if it was not asked to leave.

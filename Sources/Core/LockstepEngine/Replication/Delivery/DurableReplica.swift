@@ -23,7 +23,7 @@ package final class DurableReplica: Replica {
     @exclusivity(unchecked) var ordered: [UInt64] = []
     private var steps: Deque<Step> = []
     /// The end of the entries that were handed to the actor.
-    var applied = LogPosition()
+    package internal(set) var applied = LogPosition()
     /// The index up to which the actor knows the keys of the held records.
     private var keysMarkedUpTo: UInt64 = 0
     /// The index up to which entries may run.

@@ -104,7 +104,7 @@ package final class DiskWatch: Sendable {
     }
 
     private func freeSpace(of node: NodeLog, _ groups: [GroupLog], isTight: Bool) throws {
-        let hasDropped = isTight && groups.count { $0.dropOlderSnapshot() } > 0
+        let hasDropped = groups.count { $0.dropOlderHistory(isTight: isTight) } > 0
         let dropsSpares = isTight || now() < dropsSparesUntil.load(ordering: .relaxed)
         guard hasDropped || node.store.hasGarbage(countingSpares: dropsSpares) else { return }
         try BlockingThread.wait { done in node.write({ try $0.removeGarbage(andSpares: dropsSpares) }, then: done) }

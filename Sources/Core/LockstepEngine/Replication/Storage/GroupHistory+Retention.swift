@@ -11,7 +11,19 @@ extension GroupOptions.SnapshotPolicy.Retention {
     }
 }
 
+extension NodeLog {
+    /// The times of the node's recovery window, in nanoseconds since 1970; nil if the node has none.
+    package var recoveryWindow: ClosedRange<Int64>? {
+        configuration.recoveryWindow.map { length in
+            let present = Timestamp.present
+            return max(0, (present + (.zero - length)).nanoseconds)...present.nanoseconds
+        }
+    }
+}
+
 extension GroupHistory {
+    /// The snapshots that only a recovery window keeps. The log then reaches back a quarter further than the window at most.
+    private static let snapshotsPerWindow: Int64 = 4
     /// The least log that a group with stored maps keeps for members that return.
     private static let keptLogBytesMin = 256 << 20
 
@@ -28,6 +40,15 @@ extension GroupHistory {
         return oldest ?? snapshots.first
     }
 
+    /// Returns the oldest snapshot that a retention or a recovery window keeps; nil if there is no snapshot.
+    func oldestSnapshot(in retention: GroupOptions.SnapshotPolicy.Retention, or window: ClosedRange<Int64>?)
+        -> Snapshot?
+    {
+        guard let retained = oldestSnapshot(in: retention) else { return nil }
+        guard let window else { return retained }
+        return lastSnapshot(until: window.lowerBound, upTo: retained.position.index) ?? snapshots.first
+    }
+
     /// Returns true if a retention asks for a time before a snapshot.
     func lacksPast(before snapshot: Snapshot, for retention: GroupOptions.SnapshotPolicy.Retention) -> Bool {
         guard snapshot.position.index > 0, let last = snapshots.last else { return false }
@@ -39,8 +60,13 @@ extension GroupHistory {
     }
 
     /// Forgets the history that need not be kept.
-    mutating func keep(_ retention: GroupOptions.SnapshotPolicy.Retention, andEntriesAfter held: UInt64? = nil) {
-        guard let oldest = oldestSnapshot(in: retention) else { return }
+    mutating func keep(
+        _ retention: GroupOptions.SnapshotPolicy.Retention, and window: ClosedRange<Int64>?,
+        andEntriesAfter held: UInt64? = nil
+    ) {
+        guard let retained = oldestSnapshot(in: retention), let oldest = oldestSnapshot(in: retention, or: window)
+        else { return }
+        if let window { thinOutSnapshots(from: oldest, to: retained, for: window) }
         let heldBytes = held.map(logBytes(after:)) ?? 0
         guard let last = snapshots.last, !last.databaseFiles.isEmpty else {
             return removeAll(before: oldest, keepingLogBytes: heldBytes)
@@ -52,14 +78,31 @@ extension GroupHistory {
             removeAll(before: oldest, keepingLogBytes: max(Self.keptLogBytesMin, last.bytes / 10, heldBytes))
         case .bytes, .age, .everything:
             removeAll(before: oldest, keepingLogBytes: heldBytes)
-            thinOutSnapshots()
+            thinOutSnapshots(for: window)
         }
+    }
+
+    /// Forgets most snapshots between two snapshots. A restore needs only the first of them, and the log.
+    private mutating func thinOutSnapshots(from first: Snapshot, to last: Snapshot, for window: ClosedRange<Int64>) {
+        for place in snapshots.indices.reversed() {
+            let position = snapshots[place].position
+            if position > first.position, position < last.position, !isMilestone(at: place, of: window) {
+                removeSnapshot(at: place)
+            }
+        }
+    }
+
+    /// Returns true for the first snapshot in its quarter of a window's length, at which the history can later be cut.
+    private func isMilestone(at place: Int, of window: ClosedRange<Int64>?) -> Bool {
+        guard let window else { return false }
+        let period = max(1, (window.upperBound - window.lowerBound) / Self.snapshotsPerWindow)
+        return snapshots[place].position.time / period > snapshots[place - 1].position.time / period
     }
 
     /// Forgets the third latest snapshot, if it spares a reader of the past less of the log than its files may come to take. A gap stays
     /// short enough to be replayed within seconds.
-    private mutating func thinOutSnapshots() {
-        guard case let place = snapshots.count - 3, place > 0 else { return }
+    private mutating func thinOutSnapshots(for window: ClosedRange<Int64>?) {
+        guard case let place = snapshots.count - 3, place > 0, !isMilestone(at: place, of: window) else { return }
         let gap =
             logBytes(after: snapshots[place - 1].position.index) - logBytes(after: snapshots[place].position.index)
         if gap < min(snapshots[place].bytes / 2, Self.keptLogBytesMin) { removeSnapshot(at: place) }
@@ -89,7 +132,7 @@ extension LogStore {
                     .storageFailed, "\(damage) Nothing was pruned. Prune the other groups with `--group`.")
             }
         }
-        try store.apply(groups.map { ($0, { @Sendable in $0.keep(.snapshots(count)) }) })
+        try store.apply(groups.map { ($0, { @Sendable in $0.keep(.snapshots(count), and: nil) }) })
         return store.manifest
     }
 }

@@ -47,7 +47,8 @@ extension GroupLog {
     /// The size of the largest snapshot that a snapshot for freeing space replaces. The log counts only if it keeps another node out.
     private var replaceableBytes: Int {
         guard let history else { return 0 }
-        let replaced = history.snapshots.suffix(retentionWhenFreeing == .snapshots(1) ? .max : 1)
+        let replacesAll = retentionWhenFreeing == .snapshots(1) && node.configuration.recoveryWindow == nil
+        let replaced = history.snapshots.suffix(replacesAll ? .max : 1)
         return replaced.map(\.bytes).reduce(node.diskWatch.hasWaitingNode ? history.restartBytes : 0, max)
     }
 
@@ -118,12 +119,17 @@ extension GroupLog {
         return gain >= max(stateBytes / 16, Self.tightGainBytesMin)
     }
 
-    /// Queues the removal of the older of the two default snapshots, and of its log. Returns false if there is nothing to remove.
-    func dropOlderSnapshot() -> Bool {
-        guard retentionWhenFreeing == .snapshots(1), let session, isLoaded, !isSuspect, let history,
-            history.snapshots.count > 1
+    /// Queues the removal of the history that has left the recovery window. A tight disk also loses the older of the two default
+    /// snapshots. Returns false if there is nothing to remove.
+    func dropOlderHistory(isTight: Bool) -> Bool {
+        let window = node.recoveryWindow
+        let keepsOneSnapshot = isTight && retentionWhenFreeing == .snapshots(1)
+        let retention = keepsOneSnapshot ? .snapshots(1) : policy.retention
+        guard keepsOneSnapshot || window != nil, let session, isLoaded, !isSuspect, let history,
+            history.oldestSnapshot(in: retention, or: window) != history.snapshots.first
         else { return false }
-        node.apply((group.name, { @Sendable in $0.keep(.snapshots(1)) }), in: session)
+        let held = isTight ? nil : heldIndex
+        node.apply((group.name, { @Sendable in $0.keep(retention, and: window, andEntriesAfter: held) }), in: session)
         return true
     }
 }

@@ -143,10 +143,11 @@ package final class GroupLog: Sendable {
 
     private func prune() throws {
         let history = reader.history
+        let window = node.recoveryWindow
         guard state.withLock({ $0.intact == nil }),
-            history.oldestSnapshot(in: policy.retention) != history.snapshots.first
+            history.oldestSnapshot(in: policy.retention, or: window) != history.snapshots.first
         else { return }
-        try node.wait(for: (group.name, { [policy] in $0.keep(policy.retention) }))
+        try node.wait(for: (group.name, { [policy] in $0.keep(policy.retention, and: window) }))
     }
 
     // MARK: - Sessions
@@ -205,7 +206,7 @@ package final class GroupLog: Sendable {
         state.withLock { state in state.hold = state.hold.map { ($0.index, min($0.deadline, delay.deadline)) } }
     }
 
-    private var heldIndex: UInt64? { state.withLock { $0.hold }.flatMap { now() < $0.deadline ? $0.index : nil } }
+    var heldIndex: UInt64? { state.withLock { $0.hold }.flatMap { now() < $0.deadline ? $0.index : nil } }
 
     /// Frees the snapshots and the entries of a replica that has moved to another member. Readers see that at once.
     func dropHistory() {
@@ -351,10 +352,11 @@ package final class GroupLog: Sendable {
         let freesSpace = cause == .freeingSpace || node.diskWatch.pressure > .normal
         let held = node.diskWatch.pressure == .normal ? heldIndex : nil
         let retention = (freesSpace ? retentionWhenFreeing : nil) ?? policy.retention
+        let window = node.recoveryWindow
         let add: @Sendable (inout GroupHistory) -> Void = { history in
             history.add(file.snapshot)
             history.add(notes)
-            history.keep(retention, andEntriesAfter: held)
+            history.keep(retention, and: window, andEntriesAfter: held)
             if let verdict { history.stored.snapshotVerdict = verdict }
         }
         node.apply((group.name, add), in: session) { [self] failure in

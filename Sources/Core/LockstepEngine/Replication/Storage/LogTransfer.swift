@@ -101,7 +101,9 @@ extension GroupLog {
         // The receiver's other groups need their share of its disk, and each received byte adds a byte to its reserve.
         let mayFillDisk = request.freeBytes.map { $0 < 2 * (node.diskWatch.budget?.history ?? 0) } ?? false
         let retention = (mayFillDisk ? request.retention.whenFreeingSpace : nil) ?? request.retention
-        let oldest = max(first.position, (history.oldestSnapshot(in: retention) ?? last).position)
+        let hasRoomForWindow = request.freeBytes.map { $0 > history.bytes(from: first) + last.bytes } ?? true
+        let window = hasRoomForWindow ? node.recoveryWindow : nil
+        let oldest = max(first.position, (history.oldestSnapshot(in: retention, or: window) ?? last).position)
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
         let takesAllEntries = request.isLoaded == true && !mayFillDisk

@@ -113,6 +113,9 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         case encodedSchema = "schema"
     }
 
+    /// Makes the next start check that its release can run the log, as after an upgrade.
+    package mutating func forgetBuild() { build = 0 }
+
     /// Records the release that hosts the group now.
     mutating func noteRelease(_ schema: ActorSchema, build: UInt64) {
         if encodedSchema != nil, build != self.build { lastUpgrade = Upgrade(verdict: vote.verdict?.id) }
@@ -131,7 +134,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     }
 
     /// Returns the metadata for an empty log, with which a node waits for a restored node and does not begin the group anew.
-    fileprivate func awaiting(_ node: String) -> StoredGroup {
+    package func awaiting(_ node: String) -> StoredGroup {
         var waiting = StoredGroup()
         waiting.betterBackups = betterBackups ?? [node]
         waiting.vote.promotions = vote.promotions
@@ -229,6 +232,12 @@ extension LogError {
 }
 
 extension Manifest {
+    /// Returns true if this directory was a holder of a history when it last heard of the group.
+    package func holds(_ history: GroupHistory) -> Bool {
+        // A restored directory has entries and no holders.
+        history.stored.vote.sets.last.map { $0.holders[identity] != nil } ?? (history.end.index > 0)
+    }
+
     /// True if the directory was restored or promoted, and has groups that have not run since.
     package var isRestored: Bool {
         backupTime == nil && groups.values.contains { $0.end.index > 0 && $0.stored.vote.sets.isEmpty }
@@ -241,8 +250,7 @@ extension LogStore {
     package static func prepare(_ disk: any Disk, for node: String, awaiting restored: Manifest) throws(LogError) {
         var empty = Manifest(owner: LogOwner(cluster: restored.owner.cluster, node: node), identity: randomNumber())
         empty.denials = restored.denials
-        // The directory need not exist yet. `open` lists it again, and reports any other error.
-        guard ((try? disk.list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
+        try disk.checkIsUnused()
         let store = try open(disk, .create(empty))
         defer { store.close() }
         try store.change { manifest in

@@ -204,7 +204,10 @@ final class MirroredLogs {
         // The new cut is durable now, so the logs that only the former cut has needed can go.
         if !cutFinder.awaitsDeletion {
             for group in deletedGroups {
-                directory.change { $0.groups[group] = nil }
+                directory.change {
+                    $0.groups[group] = nil
+                    $0.lastDeletionTime = Timestamp.present.nanoseconds
+                }
             }
             deletedGroups = []
         }

@@ -3,7 +3,7 @@ import Glibc
 /// A directory that is being filled with the history of another: a backup, or a restored data directory.
 package struct DirectoryCopy {
     /// The file that marks a copy until all of it is durable.
-    static let marker = "unfinished"
+    package static let marker = "unfinished"
     /// The limit of snapshot files that are opened ahead: half of the limit of this process.
     private static var openFilesMax: Int { Int(getdtablesize()) / 2 }
     /// The bytes that are copied and flushed at once. The commits of a node on the same disk would wait behind one long flush.
@@ -11,8 +11,6 @@ package struct DirectoryCopy {
 
     private let disk: any Disk
     private let lock: any Sendable
-    /// An earlier copy on the same file system. The database files that it has too become hard links.
-    package var base: LogStore?
     package var noteProgress: (Progress) -> Void = { _ in }
 
     package enum Progress {
@@ -24,8 +22,17 @@ package struct DirectoryCopy {
     package init(on disk: any Disk) throws(LogError) {
         lock = try disk.lock()
         self.disk = disk
-        guard try disk.list().allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
-        _ = try disk.open(Self.marker, forWriting: true, isDirect: false)
+        try disk.checkIsUnused()
+        try Self.markUnfinished(disk)
+    }
+
+    static func markUnfinished(_ disk: any Disk) throws(LogError) {
+        _ = try disk.open(marker, forWriting: true, isDirect: false)
+        try disk.sync()
+    }
+
+    static func markFinished(_ disk: any Disk) throws(LogError) {
+        try disk.remove(marker)
         try disk.sync()
     }
 
@@ -33,14 +40,15 @@ package struct DirectoryCopy {
     ///
     /// - Parameters:
     ///   - empty: The manifest of the copy, without groups.
-    ///   - change: Changes the metadata of each group.
+    ///   - groups: The groups to copy; nil for all groups.
+    ///   - change: Shortens each history, or changes its metadata.
     package func fill(
-        from store: LogStore, as empty: Manifest, coding: ManifestCoding,
+        from store: LogStore, as empty: Manifest, coding: ManifestCoding, groups: Set<String>? = nil,
         change: (_ group: String, inout GroupHistory) -> Void = { _, _ in }
     ) throws {
         for name in try disk.list() where LogStore.number(of: name) != nil { try disk.remove(name) }
         var manifest = empty
-        for (group, var history) in store.manifest.groups {
+        for (group, var history) in store.manifest.groups where groups?.contains(group) ?? true {
             // Closes the last extent: copied segments keep their former identity, and the numbers of new ones begin again.
             history.truncate(to: history.end)
             if let first = history.snapshots.first { history.removeAll(before: first) }
@@ -54,8 +62,7 @@ package struct DirectoryCopy {
         try verify(manifest, copiedFrom: store)
         var manifests = ManifestFiles(on: disk, coding)
         try manifests.write(manifest)
-        try disk.remove(Self.marker)
-        try disk.sync()
+        try Self.markFinished(disk)
         withExtendedLifetime(lock) {}
     }
 
@@ -78,9 +85,6 @@ package struct DirectoryCopy {
         }
 
         let segmentFiles = extents.map(\.segment).sorted { $0.number < $1.number }.map(\.file)
-        let databaseFiles = Dictionary(grouping: histories.flatMap(\.snapshots).flatMap(\.databaseFiles), by: \.file)
-        let baseFiles = Dictionary(
-            grouping: base?.manifest.groups.values.flatMap(\.snapshots).flatMap(\.databaseFiles) ?? [], by: \.identity)
         let total = sizes.values.reduce(0, +)
         var done = 0
         for name in segmentFiles + snapshotFiles {
@@ -89,25 +93,12 @@ package struct DirectoryCopy {
             let open = opened.removeValue(forKey: name)
             noteProgress(.copying(done: done, of: total))
             done += size
-            if let identity = databaseFiles[name]?.first?.identity, let same = baseFiles[identity]?.first,
-                try link(same, as: name)
-            {
-                continue
-            }
             if let open {
                 try copy(open, to: name, size: size)
             } else {
                 try copy(source.open(name, forWriting: false, isDirect: false), to: name, size: size)
             }
         }
-    }
-
-    /// Makes a hard link to a file of the base. Returns false if that file is damaged, and must not spoil this copy too.
-    private func link(_ file: DatabaseFile, as name: String) throws(LogError) -> Bool {
-        // The file is copied from its original after any error.
-        guard let base, (try? file.verify(on: base.disk)) != nil else { return false }
-        try LocalDisk(base.disk.path).link(file.file, to: "\(disk.path)/\(name)")
-        return true
     }
 
     /// Reads the whole copy, and throws its first damage. If the original is damaged too, the error names the original.

@@ -1,0 +1,86 @@
+import LockstepLog
+import LockstepProtocol
+import Logging
+import Synchronization
+
+/// A member's part in one backup. The pinned files are freed when this object is released.
+final class BackupSource: Sendable {
+    private let incarnation: Incarnation
+    private let log: NodeLog?
+    private let pinned = Mutex<(readers: [HistoryReader], files: Set<String>)>(([], []))
+
+    init(_ incarnation: Incarnation, for author: String) {
+        self.incarnation = incarnation
+        log = incarnation.registry.pollers.log
+        incarnation.logger.notice("an operator takes a backup", metadata: ["author": "\(author)"])
+    }
+
+    /// Answers on another thread.
+    func answer(_ request: BackupRequest, then reply: @escaping @Sendable (BackupReply) -> Void) {
+        guard let log else { return reply(.refusal("It has no data directory.")) }
+        @Sendable func replyFromThread(_ work: @escaping @Sendable () -> BackupReply) {
+            BlockingThread.run(named: "lockstep-backup") { reply(work()) }
+        }
+        switch request {
+        case .survey:
+            let time = Timestamp.present.nanoseconds
+            incarnation.surveyLogs(in: log) { logs in
+                guard let logs else { return reply(.refusal("It is joining, or has no majority.")) }
+                replyFromThread { .survey(BackupSurvey(logs, log.store.manifest, at: time)) }
+            }
+        case .pin:
+            replyFromThread { .pinned(self.pin(log)) }
+        case .read(let file, let offset, let count):
+            replyFromThread { self.read(offset..<offset + count, of: file, in: log) }
+        }
+    }
+
+    private func pin(_ log: NodeLog) -> PinnedHistories {
+        var readers: [String: HistoryReader] = [:]
+        for group in log.store.manifest.groups.keys {
+            var reader = log.store.reader(of: group)
+            let trusted = log[GroupID(group)]?.firstTrustedIndex(of: reader.history) ?? 0
+            guard let first = reader.history.snapshots.first(where: { $0.position.index >= trusted }) else { continue }
+            reader.history.removeAll(before: first)
+            readers[group] = reader
+        }
+        pinned.withLock { $0 = (Array(readers.values), Set(readers.values.flatMap(\.history.files))) }
+        return PinnedHistories(
+            directory: log.store.manifest.identity, histories: readers.mapValues(\.history),
+            revocations: incarnation.denialKeeper.denials.revocations, windowStart: log.recoveryWindow?.lowerBound)
+    }
+
+    private func read(_ bytes: Range<Int>, of file: String, in log: NodeLog) -> BackupReply {
+        let files = pinned.withLock { $0.files }
+        guard files.contains(file) else { return .refusal("It has not pinned that file.") }
+        if log.diskWatch.pressure >= .short, !files.isSubset(of: log.store.manifest.files) {
+            pinned.withLock { $0 = ([], []) }
+            return .refusal("Its disk is too full to keep the files during the backup. Make room on that disk.")
+        }
+        do {
+            return .piece(try log.store.disk.read(bytes, of: file))
+        } catch {
+            if case .damaged = error { return .piece([]) }
+            return .refusal("\(error)")
+        }
+    }
+}
+
+extension BackupSurvey {
+    fileprivate init(_ logs: LogSurvey, _ manifest: Manifest, at time: Int64) {
+        self.init(time: time)
+        active = logs.expected
+        held = logs.held.mapValues {
+            Log(origin: $0.origin, committed: $0.committed, committedTime: $0.appliedTime, end: $0.end)
+        }
+        for (group, history) in manifest.groups where !active.contains(group) {
+            let origin = history.stored.vote.origin
+            guard origin != 0, !logs.deleted.contains(DeletedHistory(group: group, origin: origin)) else { continue }
+            if history.end.index > 0 || !history.stored.vote.sets.isEmpty { dormant.insert(group) }
+            guard manifest.holds(history) else { continue }
+            kept[group] = Log(
+                origin: origin, committed: history.end.index, committedTime: history.end.time, end: history.end)
+        }
+        lastDeletionTime = logs.deleted.isSubset(of: manifest.deleted ?? []) ? manifest.lastDeletionTime : time
+    }
+}

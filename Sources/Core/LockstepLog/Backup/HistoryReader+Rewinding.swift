@@ -1,0 +1,34 @@
+extension HistoryReader {
+    /// Shortens ``history`` to the entries up to a time and an index. No file changes.
+    ///
+    /// - Parameter time: Nanoseconds since 1970.
+    package mutating func rewind(to time: Int64, upTo index: UInt64 = .max) throws {
+        guard var end = history.lastSnapshot(until: time, upTo: index)?.position else {
+            throw LogError.damaged("\(disk.path)/manifest-a", "a history has no snapshot before its cut")
+        }
+        let next = history.snapshots.first { $0.position.index > end.index }?.position ?? history.end
+        try forEachRecord(from: end.index, to: min(index, next.index)) { record in
+            if record.end.time <= time {
+                end = record.end
+            } else if record.start == end {
+                end = record.split { $1.time <= time }.head.end
+            }
+        }
+        history.truncate(to: end)
+    }
+
+    /// Returns true if the group was created after a time, and has no updates.
+    package func isCreated(after time: Int64) throws -> Bool {
+        guard history.end.version == 0, history.snapshots.first?.position.index == 0 else { return false }
+        var isLater = false
+        try forEachRecord(from: 0, to: 1) { $0.forEachEntry { isLater = $0.time > time } }
+        return isLater
+    }
+}
+
+extension GroupHistory {
+    /// Returns the last snapshot that has no update after a time, and no entry after an index.
+    package func lastSnapshot(until time: Int64, upTo index: UInt64 = .max) -> Snapshot? {
+        snapshots.last { $0.position.time <= time && $0.position.index <= index }
+    }
+}

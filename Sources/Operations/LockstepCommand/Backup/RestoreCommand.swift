@@ -1,0 +1,98 @@
+import ArgumentParser
+import Lockstep
+import LockstepBackup
+import LockstepConsole
+import LockstepLog
+
+/// Makes the data directories of all nodes from a backup.
+struct RestoreCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Create the data directories of all nodes from a backup, as of any moment in it.",
+        discussion: """
+            Stop all nodes, replace the data directory of each node by the new directory of its name, and start all nodes. The restored \
+            cluster refuses the directories from before the restore, and those of any other restore.
+
+            \(Timestamp.help)
+            """)
+
+    @Argument(help: "The directory of the backup.")
+    var backup: String
+
+    @Option(
+        help: ArgumentHelp(
+            "The folder that gets a data directory for each node. It must be new or empty.", valueName: "folder"))
+    var to: String
+
+    @Option(help: ArgumentHelp("Leave out all updates after this time.", valueName: "time"), transform: Timestamp.parse)
+    var until: Timestamp?
+
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp(
+            "The names of all nodes, without witnesses. By default those of the backup.", valueName: "name"))
+    var nodes: [String] = []
+
+    @Option(help: "The name of the cluster. By default that of the backup.")
+    var cluster: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The number of promotions that the witness of the cluster's mirror asks for, if the backup is from before a promotion.",
+            valueName: "count"))
+    var promotions: Int?
+
+    func validate() throws {
+        try ValidationError.check(promotions ?? 1, in: 1...1_000_000, named: "--promotions")
+        try cluster.map(ValidationError.check(clusterName:))
+        guard Set(nodes).count == nodes.count else { throw ValidationError("--nodes has a name twice.") }
+    }
+
+    func run() throws {
+        let source = try Backup(at: backup)
+        let names = nodes.isEmpty ? source.nodes : nodes
+        let cluster = cluster ?? source.store.manifest.owner.cluster
+        for name in names { try ValidationError.check(nodeName: name) }
+        try LocalDisk(to).checkIsUnused()
+        try checkTime(in: source)
+        let restore = try Restore(source, until: until, for: names, promotions: promotions)
+        guard !restore.histories.isEmpty else {
+            throw ProgramFailure("The cluster had no durable group at that time. Check --until.")
+        }
+        // All directories are marked first, so that an interrupted restore leaves no node without a directory.
+        let directories = try names.map { try DirectoryCopy(on: LocalDisk("\(to)/\($0)")) }
+        for (name, directory) in zip(names, directories) {
+            try directory.showingProgress(in: to) { try restore.fill($0, for: LogOwner(cluster: cluster, node: name)) }
+        }
+
+        Terminal.writeLine("\"\(cluster)\" is restored to \((until ?? source.moments.upperBound).text).")
+        for (group, history) in restore.histories.sorted(by: { $0.key < $1.key }) where history.end.version > 0 {
+            Terminal.writeLine(
+                "  \"\(group)\": version \(history.end.version) of \(Timestamp(nanoseconds: history.end.time).text)")
+        }
+        for group in restore.groupsWithoutSignature {
+            Terminal.writeLine(
+                "The signature of \"\(group)\" is of a later time. Set `adoptsUnsignedHistory` for the first start.")
+        }
+        Terminal.write(source.store.manifest.gaps)
+        Terminal.writeLine(
+            "Give each node its directory, and start all nodes with the options that they had: \(names.map { "\(to)/\($0)" }.joined(separator: " "))"
+        )
+    }
+
+    private func checkTime(in source: Backup) throws {
+        guard let until, !source.moments.contains(until) else { return }
+        guard until < source.moments.lowerBound else {
+            throw ProgramFailure(
+                "The backup ends at \(source.moments.upperBound.text), before \(until.text). Take a later backup, or leave out --until."
+            )
+        }
+        let reason =
+            source.shortestGroup.map {
+                "the history of \"\($0)\" begins then. LOCKSTEP_RECOVERY_WINDOW keeps more history"
+            } ?? "a group was deleted before that"
+        throw ProgramFailure(
+            "The earliest moment of this backup is \(source.earliestText), because \(reason). For \(until.text), use an earlier backup."
+        )
+    }
+}

@@ -1,0 +1,197 @@
+"""Backs up stores, and restores them, as docs/operating/backup-and-recovery.md says."""
+
+import contextlib
+import os
+import random
+import re
+import shutil
+import time
+
+import pytest
+
+from harness.ports import LOOPBACK, free_ports, get_page
+from harness.processes import run, run_lockstep
+from harness.programs import LOCKSTEP, ROOT
+from harness.store import Store
+from harness.waiting import repeating, until
+
+ACCOUNTS = range(40)
+TRANSFER = "redis.call('decr', KEYS[1]) redis.call('incr', KEYS[2]) return redis.call('incr', KEYS[3])"
+
+
+class WindowStore(Store):
+    window = "1h"
+
+    def settings(self, node):
+        return super().settings(node) | {"LOCKSTEP_RECOVERY_WINDOW": self.window}
+
+
+def refused(reason):
+    return pytest.raises(AssertionError, match=reason)
+
+
+def moment():
+    return f"@{time.time():.6f}"
+
+
+def sent_bytes(output):
+    return int(re.search(r"sent (\d+) bytes", output)[1])
+
+
+def replace_snapshots(call):
+    for _ in range(3):
+        call("INCR", "changes")
+        assert call("SAVE") == "OK"
+
+
+def start_after_restore(store, *arguments):
+    store.restore(*arguments)
+    store.start_all()
+    return store.connect(1)
+
+
+@pytest.mark.quick
+def test_a_sharded_store_under_load_is_restored_to_any_moment_with_whole_transactions():
+    with WindowStore("--shards=4", "--replicas=3", nodes=range(4)) as store:
+        marks = []
+        with contextlib.ExitStack() as writers:
+            for call in map(store.connect, (0, 3)):
+                writers.enter_context(repeating(lambda call=call: call("EVAL", TRANSFER, 3, *random.sample(ACCOUNTS, 2), "count"), pause=0))
+            reader = store.connect(1)
+
+            def count():
+                return int(reader("GET", "count") or 0)
+
+            until(lambda: count() > 50)
+            store.back_up("first")
+            marks.append((count(), ["--until", moment()], count()))
+            until(lambda: count() > marks[0][2] + 50)
+            before = count()
+            store.back_up("second", "--base", store.path("first"))
+            marks.append((before, [], count()))
+        shutil.rmtree(store.path("first"))
+        for least, options, most in marks:
+            *balances, transfers = (int(value or 0) for value in start_after_restore(store, "second", *options)("MGET", *ACCOUNTS, "count"))
+            # The restored store completes the transfers that each writer had begun.
+            assert sum(balances) == 0 and least <= transfers <= most + 2
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("options", [[], ["--on-disk"]], ids=["in memory", "on disk"])
+def test_the_window_outlasts_deletions_snapshots_and_all_disks(options):
+    with WindowStore(*options) as store:
+        call = store.connect(0)
+        call("SET", "precious", 1)
+        replace_snapshots(call)
+        before = moment()
+        call("FLUSHALL")
+        replace_snapshots(call)
+        for node in store.nodes:
+            store.kill(node)
+            shutil.rmtree(store.path(node))
+            store.start_all()
+            until(lambda node=node: not re.search("proposed|voters|versions 0 to 0, 0", run_lockstep("log describe", store.path(node))))
+        store.back_up("backup")
+        assert start_after_restore(store, "backup", "--until", before)("MGET", "precious", "changes") == [b"1", b"3"]
+
+
+@pytest.mark.quick
+def test_an_idle_store_frees_its_past_and_a_refusal_names_the_earliest_moment():
+    store = WindowStore(nodes=[0])
+    store.window = "2s"
+    with store:
+        call = store.connect(0)
+        before = moment()
+        replace_snapshots(call)
+        until(lambda: re.search(r'store/0"\s+history +versions [1-9]', run_lockstep("log describe", store.path(0))))
+        store.back_up("backup")
+        with refused("The backup ends at"):
+            store.restore("backup", "--until", moment())
+        with refused("LOCKSTEP_RECOVERY_WINDOW") as refusal:
+            store.restore("backup", "--until", before)
+        store.restore("backup", "--until", re.search(r"earliest moment of this backup is (\S+Z)", str(refusal.value))[1])
+
+
+@pytest.mark.quick
+def test_no_restore_goes_back_before_the_deletion_of_a_group():
+    with WindowStore(nodes=[0]) as store:
+        before = moment()
+        run_lockstep("group delete files --cluster", store.cluster)
+        store.back_up("backup")
+        with refused("a group was deleted"):
+            store.restore("backup", "--until", before)
+
+
+@pytest.mark.quick
+def test_damage_is_refused_in_a_backup_and_is_not_inherited_from_a_base_or_a_member():
+    with WindowStore() as store:
+        call = store.connect(0)
+        for key in range(20):
+            call("SET", key, os.urandom(1 << 20))
+        call("SAVE")
+        whole = sent_bytes(store.back_up("first"))
+        assert sent_bytes(store.back_up("second", "--base", store.path("first"))) < whole / 20
+        for file in store.path("second").glob("[as]*"):
+            file.rename(store.path("hidden"))
+            with refused("would not restore"):
+                run_lockstep("backup verify", store.path("second"))
+            store.path("hidden").rename(file)
+
+        for folder, pattern in [("first", "archive-*"), ("first", "snapshot-*"), (0, "snapshot-*")]:
+            os.truncate(max(store.path(folder).glob(pattern), key=os.path.getsize), 5000)
+        store.back_up("third", "--base", store.path("first"))
+        assert start_after_restore(store, "third")("DBSIZE") == 20
+
+
+def test_a_backup_goes_on_when_its_source_dies(processes):
+    with WindowStore("--on-disk") as store:
+        call = store.connect(1)
+        for key in range(200):
+            call("SET", key, os.urandom(1 << 20))
+        backup = processes.start(
+            [LOCKSTEP, "backup", "--cluster", store.cluster, "--to", store.path("backup")], log=store.path("backup.log")
+        )
+        until(lambda: list(store.path("backup").glob("database-*")), interval=0.002)
+        store.kill(0)
+        assert backup.wait(120) == 0 and "tries again" in backup.output
+        assert start_after_restore(store, "backup")("DBSIZE") == 200
+
+
+def test_the_recipes_of_the_page_take_a_backup_to_s3_and_back(processes):
+    page = (ROOT / "docs/operating/backup-and-recovery.md").read_text()
+    first, *further = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+    with WindowStore("--on-disk") as store:
+        [port] = free_ports(1)
+        secret = os.urandom(8).hex()
+        server = ["minio", "server", "--address", f"{LOOPBACK}:{port}", store.path("s3")]
+        processes.start(
+            server,
+            {"MINIO_ROOT_USER": secret, "MINIO_ROOT_PASSWORD": secret, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"},
+            store.path("s3.log"),
+        )
+        until(lambda: get_page(LOOPBACK, port, "/minio/health/ready")[0] == 200)
+        remote = {
+            "TYPE": "s3",
+            "PROVIDER": "Minio",
+            "ENDPOINT": f"http://{LOOPBACK}:{port}",
+            "ACCESS_KEY_ID": secret,
+            "SECRET_ACCESS_KEY": secret,
+        }
+        settings = {f"RCLONE_CONFIG_VAULT_{name}": value for name, value in remote.items()} | {
+            "RCLONE_LOG_FILE": "rclone.log",
+            "RCLONE_LOG_LEVEL": "INFO",
+            "AWS_CA_BUNDLE": "",
+            "LOCKSTEP_CLUSTER": store.cluster,
+            "PATH": f"{os.path.dirname(LOCKSTEP)}:{os.environ['PATH']}",
+        }
+        call = store.connect(0)
+        call("SET", "monday", 1)
+        call("SAVE")
+        run("bash -ec", first, settings=settings, cwd=store.folder)
+        call("SET", "tuesday", 2)
+        settings["MOMENT"] = moment()
+        call("FLUSHALL")
+        run("bash -ec", "".join(further), settings=settings, cwd=store.folder)
+        assert "server-side copy" in store.path("rclone.log").read_text()
+        shutil.rmtree(store.path("restored"))
+        assert start_after_restore(store, "download", "--until", settings["MOMENT"])("MGET", "monday", "tuesday") == [b"1", b"2"]
