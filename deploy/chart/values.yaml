@@ -6,7 +6,7 @@ imagePullSecrets: []
 # The secret with the folder `secret` of `lockstep setup`. By default it has the name of the release.
 secret: ""
 replicas: 3
-# Further settings of the nodes, such as LOCKSTEP_CALL_TIMEOUT. They override those of the chart.
+# Further settings of the nodes, such as LOCKSTEP_RECOVERY_WINDOW. They override those of the chart.
 settings: {}
 
 store:

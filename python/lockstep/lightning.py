@@ -169,12 +169,12 @@ class _Rounds:
 class ElasticStrategy(ParallelStrategy):
     """Data-parallel training that goes on when a rank dies, and takes the rank back when it is restarted.
 
-    With automatic optimization, a step has the same batches whichever ranks live. With manual optimization, each backward pass averages
-    over the live ranks. `global_rank` is 0 on the oldest live rank.
+    A step has the same batches whichever ranks live. `global_rank` is 0 on the oldest live rank.
 
     Args:
         seed: The seed of the order of the training data.
         timeout: The longest wait for a rank that is alive.
+        drop_batches: Allows manual optimization, which leaves out the batches of a dead rank.
     """
 
     strategy_name = "lockstep"
@@ -182,10 +182,11 @@ class ElasticStrategy(ParallelStrategy):
     is_distributed = False
     _fitting: ElasticStrategy | None = None
 
-    def __init__(self, *, seed: int = 0, timeout: datetime.timedelta = datetime.timedelta(minutes=30)) -> None:
+    def __init__(self, *, seed: int = 0, timeout: datetime.timedelta = datetime.timedelta(minutes=30), drop_batches: bool = False) -> None:
         super().__init__(cluster_environment=LightningEnvironment())
         self.num_nodes = 1
         self._seed = seed
+        self._drops_batches = drop_batches
         self._job = Job.of_framework(timeout.total_seconds())
         self._replica: Replica | None = None
         # The batches since the last step of the optimizer, and the number of their first round.
@@ -264,6 +265,11 @@ class ElasticStrategy(ParallelStrategy):
     def on_train_start(self) -> None:
         if len(self._trainer.fit_loop._combined_loader.flattened) > 1:
             raise ValueError("`ElasticStrategy` takes one training loader. Combine the datasets, as `StackDataset` does.")
+        if self._drops_batches == self.lightning_module.automatic_optimization:
+            raise ValueError(
+                "Only manual optimization leaves out the batches of a dead rank. Pass `ElasticStrategy(drop_batches=True)` to accept that, "
+                "or use automatic optimization without that option."
+            )
         self._replica = None
         self._gradients = Gradients(self._job, self.lightning_module, shares_buffers=True)
         ElasticStrategy._fitting = self

@@ -15,6 +15,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     private var mark: UInt64?
     /// The index from which entries are kept before the first snapshot, so that other members can catch up; nil if there are none.
     package private(set) var earlyEntriesStart: UInt64?
+    /// The index of the oldest snapshot that the group would keep without a recovery window; nil without a window.
+    package var retainedIndex: UInt64?
     /// True after a database file could not be read, until a start has read all those files.
     package var needsScrub: Bool?
     /// The database files of a snapshot that has arrived in part. The next transfer need not send them again.
@@ -112,8 +114,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         }
     }
 
-    /// Forgets a snapshot that cannot be read.
-    mutating func removeLastSnapshot() { snapshots.removeLast() }
+    /// Forgets the last snapshot, and keeps its entries.
+    package mutating func removeLastSnapshot() { snapshots.removeLast() }
 
     /// Forgets a snapshot between two other snapshots, and keeps its entries.
     package mutating func removeSnapshot(at place: Int) { snapshots.remove(at: place) }

@@ -1,4 +1,3 @@
-import CLockstep
 import Synchronization
 
 /// A data directory: one log for all durable groups of a node, and their snapshots.
@@ -397,10 +396,10 @@ package final class LogStore: Sendable {
     }
 
     /// Removes groups and records deletions, all or none, and frees the files that are no longer needed.
-    package func remove(_ groups: [String], recording deleted: [DeletedHistory]) throws(LogError) {
+    package func remove(_ groups: [String], recording deleted: [DeletedHistory], at time: Int64) throws(LogError) {
         try change { manifest in
             for group in groups { manifest.groups[group] = nil }
-            if !Set(deleted).isSubset(of: manifest.deleted ?? []) { manifest.lastDeletionTime = lockstep_realtime_ns() }
+            if !Set(deleted).isSubset(of: manifest.deleted ?? []) { manifest.lastDeletionTime = time }
             manifest.deleted = deleted
         }
     }

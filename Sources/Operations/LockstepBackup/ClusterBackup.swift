@@ -16,6 +16,9 @@ package final class ClusterBackup {
     private static let cutTimeout = Duration.seconds(60)
     private static let roundPauseMicroseconds: UInt32 = 2_000
     private static let attemptPauseMicroseconds: UInt32 = 200_000
+    /// The copy rests for a third of the time that it works, which leaves the writers most of a shared disk.
+    private static let workPerRest: Int64 = 3
+    private static let restNanosecondsMax: Int64 = 100_000_000
     /// The most attempts that begin to copy.
     private static let copiesMax = 5
 
@@ -30,6 +33,7 @@ package final class ClusterBackup {
     /// Nil until the cluster has answered, so that a wrong setting leaves no files.
     private var writer: BackupWriter?
     private var copyCount = 0
+    private var restedAt = now()
     private var deadline = cutTimeout.deadline
     /// The member whose files of each group this backup or its base has.
     private var formerSources: [String: String]
@@ -82,7 +86,8 @@ package final class ClusterBackup {
         try copy(cut, from: sources, pinned, members, with: writer)
 
         let voters = sources.flatMap { pinned[$1]?.histories[$0]?.voterNames ?? [] }
-        try writer.finish(nodes: Set(members.names + voters).sorted()) { manifest in
+        let dormant = Set(cut.logs.keys).subtracting(surveys.values.flatMap(\.active))
+        try writer.finish(nodes: Set(members.names + voters).sorted(), dormantGroups: dormant) { manifest in
             manifest.backupTime = cut.time
             manifest.denials = pinned.values.reduce(Denials()) { $0.merging($1.revocations) }
             // Each member has recorded the deletion after it had happened.
@@ -137,6 +142,11 @@ package final class ClusterBackup {
         return best.name
     }
 
+    private func rest() {
+        usleep(UInt32(min((now() - restedAt) / Self.workPerRest, Self.restNanosecondsMax) / 1000))
+        restedAt = now()
+    }
+
     private func copy(
         _ cut: CutSearch.Cut, from sources: [String: String], _ pinned: [String: PinnedHistories], _ members: Members,
         with writer: BackupWriter
@@ -147,6 +157,7 @@ package final class ClusterBackup {
             BackupWriter.Source(
                 node: name, directory: pinned.directory, histories: pinned.histories.filter { sources[$0.key] == name }
             ) { [self] file, bytes in
+                rest()
                 let piece = try members.read(bytes, of: file, at: name)
                 bytesCopied += piece.count
                 note(.copied(bytes: bytesCopied))

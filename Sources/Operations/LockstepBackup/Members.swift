@@ -46,7 +46,8 @@ final class Members {
         guard !tried.isEmpty else {
             throw LockstepError(
                 .invalidConfiguration,
-                "No member of \"\(client.cluster)\" runs on this host as this user. Set LOCKSTEP_SEEDS.")
+                "No member of \"\(client.cluster)\" takes local clients of this user. Name the settings of a node in LOCKSTEP_SETTINGS_FILE, or set LOCKSTEP_SEEDS and the credentials of an operator."
+            )
         }
         throw refusal ?? interruption("No member answers.")
     }

@@ -8,6 +8,9 @@ package struct Restore {
     /// The history that each group gets.
     package private(set) var histories: [String: GroupHistory] = [:]
 
+    /// True if the program was upgraded after entries that the restored nodes will run again.
+    package private(set) var needsFormerRelease = false
+
     private let backup: Backup
     private let nodes: [String]
 
@@ -26,10 +29,9 @@ package struct Restore {
             if let time, whole.end.index > 0 {
                 try reader.rewind(to: time.nanoseconds)
                 if try reader.isCreated(after: time.nanoseconds) { continue }
+                if try reader.rewindRelease() { needsFormerRelease = true }
             }
             var history = reader.history
-            // The entries after an earlier snapshot may be of an earlier release.
-            if history.snapshots != whole.snapshots { history.stored.forgetBuild() }
             history.restore(as: origin, isComplete: manifest.incompleteGroups?.contains(group) != true)
             if let promotions { history.stored.vote.promotions = promotions }
             histories[group] = history
@@ -49,6 +51,8 @@ package struct Restore {
         try directory.fill(from: backup.store, as: manifest, coding: .wire, groups: Set(histories.keys)) {
             group, history in
             history = histories[group] ?? history
+            // No node would pass on a group that the program does not host.
+            guard backup.store.manifest.backup?.dormantGroups.contains(group) != true else { return }
             guard case let holder = holder(of: group), holder != owner.node else { return }
             history.removeAll()
             history.stored = history.stored.awaiting(holder)

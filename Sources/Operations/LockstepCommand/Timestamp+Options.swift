@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Lockstep
+import LockstepConsole
 import LockstepSettings
 
 extension Timestamp {
@@ -11,11 +12,14 @@ extension Timestamp {
         if let ago = Formats.duration.parse(text), ago < .seconds(1 << 32) {
             return Timestamp.present + (.zero - ago)
         }
+        // A `Double` would round the nanoseconds, so the fraction is read apart.
+        let fraction = text.firstMatch(of: /\.([0-9]{1,9})(?![0-9])/)
+        let whole = fraction.map { text.replacing($0.0, with: "", maxReplacements: 1) } ?? text
+        let nanoseconds = fraction.flatMap { Int64("\($0.1)00000000".prefix(9)) } ?? 0
         // A text that fits no format gets the error below.
-        let dates = [true, false].lazy.compactMap {
-            try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)
-        }
-        let seconds = text.hasPrefix("@") ? Double(text.dropFirst()) : dates.first?.timeIntervalSince1970
+        let seconds =
+            text.hasPrefix("@")
+            ? Double(whole.dropFirst()) : try? Date.ISO8601FormatStyle().parse(whole).timeIntervalSince1970
         // The parser would take 31 February for a day in March.
         let day = (try? Date.ISO8601FormatStyle().parse("\(text.prefix(10))T00:00:00Z")).map(
             Date.ISO8601FormatStyle().format)
@@ -24,12 +28,13 @@ extension Timestamp {
                 "It must be a date such as 2026-12-24T18:00:00Z, a whole number with `s`, `m` or `h`, or seconds after an @."
             )
         }
-        return Timestamp(nanoseconds: Int64(seconds * 1e9))
+        return Timestamp(nanoseconds: Int64(seconds) * 1_000_000_000 + nanoseconds)
     }
 
-    /// The time in the format of RFC 3339, rounded down to milliseconds.
+    /// The time in the format of RFC 3339, with nanoseconds.
     var text: String {
-        let whole = Date.ISO8601FormatStyle().format(Date(timeIntervalSince1970: Double(milliseconds / 1000)))
-        return "\(whole.dropLast()).\(String(1000 + milliseconds % 1000).dropFirst())Z"
+        let (seconds, rest) = Int(nanoseconds).quotientAndRemainder(dividingBy: 1_000_000_000)
+        return
+            "\(utcText(seconds).split(separator: " ").prefix(2).joined(separator: "T")).\("\(rest)".leftPadded(to: 9, with: "0"))Z"
     }
 }

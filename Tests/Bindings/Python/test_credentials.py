@@ -16,5 +16,6 @@ def test_a_revocation_ends_the_calls_of_an_open_connection(processes, tmp_path, 
         with client.lock("before"):
             pass
         run(*COMMAND, "credentials", "revoke", "web", "--cluster", name)
-        with pytest.raises(lockstep.LockstepError, match="revoked"), client.lock("after", timeout=10):
+        with pytest.raises(lockstep.LockstepError, match="revoked") as error, client.lock("after", timeout=10):
             pass
+        assert "No member could be reached" not in str(error.value)

@@ -116,7 +116,7 @@ struct StoredGroupTests {
                 try store.disk.read($1, of: $0)
             }
             try writer.copy([source], until: 0, upTo: [:]) {}
-            try writer.finish(nodes: ["a"]) { _ in }
+            try writer.finish(nodes: ["a"], dormantGroups: []) { _ in }
             base = try LogStore.open(disk, .read)
         }
         #expect(try Array(Data(contentsOf: databaseFiles(named: ".blob", in: "\(folder.path)/copy")[0])) == contents[1])

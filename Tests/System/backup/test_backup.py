@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from harness.faults import false_clock
 from harness.ports import LOOPBACK, free_ports, get_page
 from harness.processes import run, run_lockstep
 from harness.programs import LOCKSTEP, ROOT
@@ -42,6 +43,12 @@ def replace_snapshots(call):
     for _ in range(3):
         call("INCR", "changes")
         assert call("SAVE") == "OK"
+
+
+def wait_for_all_groups(store):
+    """A backup waits until each group has its holders."""
+    store.back_up("probe")
+    shutil.rmtree(store.path("probe"))
 
 
 def start_after_restore(store, *arguments):
@@ -141,6 +148,68 @@ def test_damage_is_refused_in_a_backup_and_is_not_inherited_from_a_base_or_a_mem
             os.truncate(max(store.path(folder).glob(pattern), key=os.path.getsize), 5000)
         store.back_up("third", "--base", store.path("first"))
         assert start_after_restore(store, "third")("DBSIZE") == 20
+
+
+@pytest.mark.quick
+def test_the_log_names_the_time_of_a_mistake_and_a_restore_ends_just_before_it():
+    with WindowStore("--shards=3", nodes=[0]) as store:
+        call = store.connect(0)
+        for key in range(20):
+            call("SET", key, 1)
+        call("FlushAll")
+        store.back_up("backup")
+        mistake = run_lockstep("log find", store.path("backup"), "FLUSHALL").split()[0]
+        store.restore("backup", "--until", mistake)
+        store.start_all()
+        assert store.connect(0)("DBSIZE") == 20
+
+
+@pytest.mark.quick
+def test_a_backup_inside_the_data_and_an_empty_store_beside_a_restore_are_refused():
+    with Store(nodes=[0]) as store:
+        with refused("is inside"):
+            store.back_up("0/backups/monday")
+        store.back_up("backup")
+        run_lockstep("restore backup --to look --nodes a b c", cwd=store.folder)
+        with refused("restored directory of one node"):
+            run_lockstep("store --data look --nodes 3", cwd=store.folder)
+
+
+@pytest.mark.quick
+def test_a_restored_group_that_is_not_hosted_survives_the_loss_of_a_node():
+    with Store("--kafka-port=0") as store:
+        wait_for_all_groups(store)
+        store.kill(*store.nodes)
+        store.options = []
+        store.start_all()
+        store.back_up("first")
+        start_after_restore(store, "first")
+        wait_for_all_groups(store)
+        store.kill(0)
+        store.back_up("second")
+        assert 'Group "streams' in run_lockstep("log describe", store.path("second"))
+
+
+def test_one_wrong_clock_changes_neither_the_window_nor_the_reads_nor_the_time_of_a_deletion():
+    with WindowStore() as store:
+        call = store.connect(1)
+        call("SET", "lease", 1, "EX", 1000)
+        replace_snapshots(store.connect(0))
+        usual = store.settings
+        for offset in ["+2h", "-15"]:
+            store.settings = lambda node, offset=offset: usual(node) | false_clock(FAKETIME=offset)
+            store.kill(0)
+            store.start_all()
+            wrong = store.connect(0)
+            replace_snapshots(wrong)
+            assert wrong("KEYS", "l*") == [b"lease"] and wrong("TTL", "lease") > 0
+            assert re.search(r'store/0"\s+history +versions 0 ', run_lockstep("log describe", store.path(0)))
+        before = moment()
+        time.sleep(1)
+        run_lockstep("group delete files --cluster", store.cluster)
+        store.back_up("backup")
+        with refused("a group was deleted"):
+            store.restore("backup", "--until", before)
 
 
 def test_a_backup_goes_on_when_its_source_dies(processes):

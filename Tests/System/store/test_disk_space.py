@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from harness.processes import run
+from harness.processes import run, run_lockstep
 from harness.resp import Error, connect_when_serving
 from harness.store import NODES, Store
 from harness.waiting import until
@@ -189,3 +189,35 @@ def test_a_snapshot_that_does_not_fit_is_given_up_and_the_nodes_go_on():
         assert client("DEL", *range(800)) == 800
         until(lambda: client("SAVE") == client("SET", "a", 1) == "OK", "a snapshot fits")
         assert all(store.processes[node].poll() is None for node in NODES)
+
+
+class SmallStoreWithWindow(SmallStore):
+    def settings(self, node):
+        return super().settings(node) | {"LOCKSTEP_RECOVERY_WINDOW": "1h"}
+
+
+def test_a_new_disk_that_is_too_small_for_the_recovery_windows_of_all_shards_gets_the_state():
+    with SmallStoreWithWindow([300] * 3, "--shards=4") as store:
+        client = store.connect(1)
+        for count in range(400):
+            assert client("SET", count % 16, VALUE) == "OK"
+        for node in NODES:
+            store.connect(node)("SAVE")
+        store.kill(0)
+        run("umount", store.path(0))
+        run("mount -t tmpfs -o size=90m tmpfs", store.path(0))
+        store.start_all()
+        until(lambda: all("node-0" in line for line in run_lockstep("log describe", store.path(1)).splitlines() if "holders" in line))
+        assert store.connect(0)("SET", "a", 1) == "OK"
+
+
+def test_a_node_that_its_recovery_window_has_filled_gives_it_up_to_return():
+    with SmallStoreWithWindow([200, 500, 500]) as store:
+        client = store.connect(1)
+        counts = itertools.count()
+        until(lambda: client("SET", next(counts) % 60, VALUE) and "is out of the cluster" in store.log(0), interval=0.01)
+        store.kill(0)
+        for count in range(160):
+            client("SET", count % 140, VALUE)
+        store.start_all()
+        assert "gives up its recovery window" in store.log(0)

@@ -37,6 +37,8 @@ package final class ClientLoop: SocketLoop {
     private var sessions: [ClientSession] = []
     /// A problem that must be fixed before this client can talk to a member.
     private var problem: LockstepError?
+    /// The error of all calls, once a member has said that this client's credentials are revoked. A revocation is final.
+    private var revocation: LockstepError?
     private var closing: (replies: [PendingReply], deadline: Int64)?
 
     package typealias Connect = (NodeAddress) throws(RendezvousError) -> (any ControlSocket)?
@@ -244,6 +246,10 @@ package final class ClientLoop: SocketLoop {
 
     /// Returns false if the call has to wait. Updates of a session do not overtake each other.
     private func trySending(_ call: ClientCall, _ held: inout Set<ObjectIdentifier>) -> Bool {
+        if let revocation {
+            fail(call, revocation)
+            return true
+        }
         if case .connect = call.content {
             // The problem may be that of one member, such as an expired certificate, so all members are tried first.
             if let problem, links.allSatisfy({ !$0.isReady }), problem.code == .invalidConfiguration, map.hasTriedAll()
@@ -477,7 +483,7 @@ package final class ClientLoop: SocketLoop {
                 session.changes.take(cursor, bytes)
             }
         case .reject(let code, let sentence):
-            if code == .revoked { problem = LockstepError(.invalidConfiguration, sentence) }
+            if code == .revoked { revocation = LockstepError(.notPermitted, sentence) }
             problem = problem ?? LockstepError(.rendezvousFailed, sentence)
             close(link, sentence, isOrderly: true)
         case .pong: break

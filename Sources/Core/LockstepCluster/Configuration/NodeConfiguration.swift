@@ -98,7 +98,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The time for which this node keeps the history of all durable groups, so that `lockstep restore --until` can undo a mistake; nil
     /// keeps only each group's ``GroupOptions/SnapshotPolicy/retention``. Give all nodes the same window.
     ///
-    /// Neither deleted data nor a full disk shortens the window. So the disk needs room for all updates of that time.
+    /// Deleted data does not shorten the window. So the disk needs room for all updates of that time.
     public var recoveryWindow: Duration?
     /// Lets a mirror in another region follow the durable groups, and chooses the fence between the regions; nil for no mirror. Give all
     /// nodes the same policy.

@@ -66,7 +66,11 @@ public struct ClusterKey: Sendable, Hashable {
     private func read() throws(LockstepError) -> [UInt8] {
         switch source {
         case .ofThisUser: return try KeyFile.ofThisUser().readOrMake()
-        case .file(let path): return try KeyFile(path: path, sizes: Self.sizes).read()
+        case .file(let path):
+            return try KeyFile(
+                path: path, sizes: Self.sizes,
+                remedy: "Make the user of this process the owner of the file, and of its folder."
+            ).read()
         case .secret(let bytes):
             guard Self.sizes.contains(bytes.count) else {
                 throw LockstepError(

@@ -123,13 +123,16 @@ package final class BackupWriter {
     }
 
     /// Writes the manifest, and removes the files of failed attempts and the mark.
-    package func finish(nodes: [String], describe: (inout Manifest) -> Void) throws(LogError) {
+    package func finish(nodes: [String], dormantGroups: Set<String>, describe: (inout Manifest) -> Void)
+        throws(LogError)
+    {
         let files = Set(histories.values.flatMap(\.files))
         try store.disk.sync()
         try store.change { manifest in
             manifest.groups = histories
             manifest.backup = BackupRecord(
-                nodes: nodes, sources: sources, copies: copies.filter { files.contains($0.value) })
+                nodes: nodes, dormantGroups: dormantGroups, sources: sources,
+                copies: copies.filter { files.contains($0.value) })
             describe(&manifest)
         }
         try DirectoryCopy.markFinished(store.disk)

@@ -1,17 +1,19 @@
 extension HistoryReader {
     /// Shortens ``history`` to the entries up to a time and an index. No file changes.
     ///
-    /// - Parameter time: Nanoseconds since 1970.
-    package mutating func rewind(to time: Int64, upTo index: UInt64 = .max) throws {
-        guard var end = history.lastSnapshot(until: time, upTo: index)?.position else {
+    /// - Parameters:
+    ///   - time: Nanoseconds since 1970.
+    ///   - index: The end of a backup, which keeps all views up to there. Nil also removes the views after the time.
+    package mutating func rewind(to time: Int64, upTo index: UInt64? = nil) throws {
+        guard var end = history.lastSnapshot(until: time, upTo: index ?? .max)?.position else {
             throw LogError.damaged("\(disk.path)/manifest-a", "a history has no snapshot before its cut")
         }
         let next = history.snapshots.first { $0.position.index > end.index }?.position ?? history.end
-        try forEachRecord(from: end.index, to: min(index, next.index)) { record in
-            if record.end.time <= time {
-                end = record.end
-            } else if record.start == end {
-                end = record.split { $1.time <= time }.head.end
+        try forEachRecord(from: end.index, to: min(index ?? .max, next.index)) { record in
+            record.forEach { entry, position in
+                // A view that the actor does not hear of leaves the time of the log as it is, but may raise the level.
+                let canEndCut = entry.kind != .view || position.index == 1 || index != nil || entry.time <= time
+                if position.time <= time, canEndCut { end = position }
             }
         }
         history.truncate(to: end)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import Glibc
 import Lockstep
 import LockstepBackup
@@ -41,6 +42,7 @@ struct BackupCommand: ParsableCommand {
             }
             let disk = LocalDisk(to)
             try disk.checkIsUnused()
+            try disk.checkIsOutsideLogs()
             let line = ProgressLine()
             let logger = Logger.ofCommand("backup")
             let copy = ClusterBackup(of: client, to: disk, after: earlier, logger: logger) { event in
@@ -84,8 +86,8 @@ struct BackupCommand: ParsableCommand {
 }
 
 extension Backup {
-    /// The first of the moments, rounded up so that the text is one of them too.
-    var earliestText: String { (moments.lowerBound + .microseconds(1001)).text }
+    /// The earliest value of `restore --until`.
+    var earliestText: String { (moments.lowerBound + .nanoseconds(1)).text }
 
     fileprivate var summary: String {
         let start = moments.lowerBound.nanoseconds == 0 ? "the beginning" : earliestText
@@ -100,5 +102,20 @@ extension ProgramFailure {
         self.init(
             "\((error as? LockstepError)?.message ?? "\(error)")\nThe copy in \"\(path)\" is unfinished: remove it before you try again."
         )
+    }
+}
+
+extension LocalDisk {
+    /// Throws for a directory inside a data directory, with which it would be moved away or lost.
+    fileprivate func checkIsOutsideLogs() throws {
+        var folder = URL(fileURLWithPath: path).standardized
+        while folder.pathComponents.count > 1 {
+            folder.deleteLastPathComponent()
+            guard access("\(folder.path)/manifest-a", F_OK) != 0 else {
+                throw ProgramFailure(
+                    "--to is inside \"\(folder.path)\", which is a data directory or a backup. Name a directory outside it."
+                )
+            }
+        }
     }
 }

@@ -24,7 +24,8 @@ struct RestoreCommand: ParsableCommand {
             "The folder that gets a data directory for each node. It must be new or empty.", valueName: "folder"))
     var to: String
 
-    @Option(help: ArgumentHelp("Leave out all updates after this time.", valueName: "time"), transform: Timestamp.parse)
+    @Option(
+        help: ArgumentHelp("Keep only the updates before this time.", valueName: "time"), transform: Timestamp.parse)
     var until: Timestamp?
 
     @Option(
@@ -42,6 +43,9 @@ struct RestoreCommand: ParsableCommand {
             valueName: "count"))
     var promotions: Int?
 
+    /// The time of the last updates that stay.
+    private var moment: Timestamp? { until.map { $0 + .nanoseconds(-1) } }
+
     func validate() throws {
         try ValidationError.check(promotions ?? 1, in: 1...1_000_000, named: "--promotions")
         try cluster.map(ValidationError.check(clusterName:))
@@ -55,7 +59,7 @@ struct RestoreCommand: ParsableCommand {
         for name in names { try ValidationError.check(nodeName: name) }
         try LocalDisk(to).checkIsUnused()
         try checkTime(in: source)
-        let restore = try Restore(source, until: until, for: names, promotions: promotions)
+        let restore = try Restore(source, until: moment, for: names, promotions: promotions)
         guard !restore.histories.isEmpty else {
             throw ProgramFailure("The cluster had no durable group at that time. Check --until.")
         }
@@ -72,7 +76,18 @@ struct RestoreCommand: ParsableCommand {
         }
         for group in restore.groupsWithoutSignature {
             Terminal.writeLine(
-                "The signature of \"\(group)\" is of a later time. Set `adoptsUnsignedHistory` for the first start.")
+                "The signature of \"\(group)\" is of a later time. Check the backup with `lockstep log verify --keys`, and then set `adoptsUnsignedHistory` for the first start."
+            )
+        }
+        if until != nil, source.moments.upperBound - .present > .seconds(1) {
+            Terminal.writeLine(
+                "The backup has updates with times in the future, so a clock was wrong. Check the times above, and take --until from `lockstep log find`."
+            )
+        }
+        if restore.needsFormerRelease {
+            Terminal.writeLine(
+                "The program was upgraded since. Start the release that ran at that moment, because a later release may give its updates other results. Then upgrade again."
+            )
         }
         Terminal.write(source.store.manifest.gaps)
         Terminal.writeLine(
@@ -81,8 +96,8 @@ struct RestoreCommand: ParsableCommand {
     }
 
     private func checkTime(in source: Backup) throws {
-        guard let until, !source.moments.contains(until) else { return }
-        guard until < source.moments.lowerBound else {
+        guard let until, let moment, !source.moments.contains(moment) else { return }
+        guard moment < source.moments.lowerBound else {
             throw ProgramFailure(
                 "The backup ends at \(source.moments.upperBound.text), before \(until.text). Take a later backup, or leave out --until."
             )

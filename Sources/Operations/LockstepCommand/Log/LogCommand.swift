@@ -10,7 +10,8 @@ struct LogCommand: ParsableCommand {
         commandName: "log",
         abstract: "Inspect, verify and repair the data directories of durable groups.",
         subcommands: [
-            LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogBackupCommand.self,
+            LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogFindCommand.self,
+            LogBackupCommand.self,
             LogPrepareCommand.self, LogReplayCommand.self, LogRecoverCommand.self,
             LogSkipCommand.self,
             LogPruneCommand.self, LogKeygenCommand.self,

@@ -63,17 +63,12 @@ struct LogExportCommand: ParsableCommand {
 extension ExportedUpdate {
     fileprivate var json: JSONObject {
         [
-            "version": position.version, "time": time, "kind": kind, "sender": sender, "method": method,
+            "version": position.version, "time": Timestamp(nanoseconds: position.time).text, "kind": kind,
+            "sender": sender, "method": method,
             "arguments": arguments,
         ]
     }
 
-    /// The time in the format of RFC 3339, with nanoseconds.
-    private var time: String {
-        let (seconds, rest) = Int(position.time).quotientAndRemainder(dividingBy: 1_000_000_000)
-        return
-            "\(utcText(seconds).split(separator: " ").prefix(2).joined(separator: "T")).\("\(rest)".leftPadded(to: 9, with: "0"))Z"
-    }
 }
 
 extension ExportedUpdate.Value: Encodable {

@@ -11,6 +11,8 @@ struct HostFiles {
     let seeds: [NodeAddress]
     /// The command of the service; nil for the store.
     let program: String?
+    /// The value of the setting; nil for no window.
+    let recoveryWindow: String?
 
     /// The texts by the names of their files.
     var all: [String: String] { ["settings": settings, "\(service).service": unit, "install": installer] }
@@ -35,7 +37,7 @@ struct HostFiles {
         LOCKSTEP_LEAVE_TIMEOUT=20s
         LOCKSTEP_FAILURE_TIMEOUT=1s
 
-        """
+        """ + (recoveryWindow.map { "LOCKSTEP_RECOVERY_WINDOW=\($0)\n" } ?? "")
     }
 
     private var unit: String {

@@ -2,6 +2,7 @@ import ArgumentParser
 import Lockstep
 import LockstepCertificates
 import LockstepConsole
+import LockstepSettings
 
 /// `lockstep setup`: all files of a new cluster.
 struct SetupCommand: ParsableCommand {
@@ -27,7 +28,15 @@ struct SetupCommand: ParsableCommand {
             "The command that systemd runs. By default the store, with its streams.", valueName: "command"))
     var program: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "How long the nodes keep all history, so that a mistake can be undone.", valueName: "duration"))
+    var recoveryWindow: String?
+
     func validate() throws {
+        if let recoveryWindow, try Formats.duration.value(of: recoveryWindow) == .zero {
+            throw ValidationError("--recovery-window must be positive.")
+        }
         try ValidationError.check(clusterName: cluster)
         try ValidationError.check(nodes.count, in: 1...64, named: "The number of nodes")
         guard cluster.count <= HostFiles.clusterNameMax else {
@@ -70,7 +79,8 @@ struct SetupCommand: ParsableCommand {
             try authority.makeNode(
                 NodeIdentity(cluster: cluster, name: name), in: folder, valid: CertificateTerm.range(days: 365))
             let host = HostFiles(
-                cluster: cluster, name: name, address: address, seeds: hosts.map(\.address), program: program)
+                cluster: cluster, name: name, address: address, seeds: hosts.map(\.address), program: program,
+                recoveryWindow: recoveryWindow)
             try Self.write(shared, to: folder)
             try Self.write(host.all, to: folder)
             for (key, file) in [
@@ -81,10 +91,14 @@ struct SetupCommand: ParsableCommand {
             }
         }
         try Self.write(secret, to: "\(out)/secret")
+        if recoveryWindow == nil {
+            Terminal.writeLine("Without --recovery-window, only an earlier backup can undo a mistake.")
+        }
         Terminal.writeLine("The files of \"\(cluster)\" are in \(out). These commands install and start the nodes:")
         for (name, address) in hosts {
             Terminal.writeLine(
-                "  tar -cC \(out)/nodes \(name) | ssh root@\(address.host) 'tar -xo && sh \(name)/install'")
+                "  tar -cC \(out)/nodes \(name) | ssh root@\(address.host) 'tar -xo && sh \(name)/install && rm -r \(name)'"
+            )
         }
     }
 

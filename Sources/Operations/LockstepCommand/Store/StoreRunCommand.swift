@@ -148,8 +148,23 @@ struct StoreRunCommand: AsyncParsableCommand {
         try await endWell {
             let server = try serverConfiguration()
             try server.check()
+            try checkForRestoredNodes()
             guard let nodes else { return try await runNode(server) }
             try await LocalStore(self, nodes: nodes).run()
+        }
+    }
+
+    /// Throws if the folder has the restored directory of a node that would not be started. The store would begin empty beside that directory.
+    private func checkForRestoredNodes() throws {
+        let local = (0..<64).map(LocalStore.name)
+        // A folder that cannot be read is no restored directory.
+        for name in (try? LocalDisk(directory).list()) ?? [] where !local.contains(name) {
+            guard (try? LogStore.open(LocalDisk("\(directory)/\(name)"), .read))?.manifest.isRestored == true else {
+                continue
+            }
+            throw ProgramFailure(
+                "\"\(directory)/\(name)\" is the restored directory of one node. Give it to that node with --data, or restore for one machine with `--nodes node-1 node-2 node-3`."
+            )
         }
     }
 

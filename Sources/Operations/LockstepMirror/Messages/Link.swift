@@ -14,6 +14,8 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     private let channels: any Transport
     private var heardAt = now()
     private var unsent = PartQueue<[UInt8]>(partBytesMax: partBytes)
+    /// The bytes that wait for room in the channel.
+    private(set) var unsentBytes = 0
     /// The received parts of the batch that is arriving.
     private var received: [UInt8] = []
 
@@ -35,12 +37,14 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
         // The connection ends, so that no later message arrives without these messages.
         guard let bytes = try? WireWriter.bytes(of: messages) else { return close() }
         unsent.append(bytes, cutting: bytes.indices)
+        unsentBytes += bytes.count
         flush()
     }
 
     /// Sends as many parts as there is room for.
     func flush() {
         while channels.hasRoom(channel), let part = unsent.popPart() {
+            unsentBytes -= part.range.count
             var bytes = Array(part.message[part.range])
             bytes.append(part.isLast ? Self.ends : Self.continues)
             channels.send(bytes, with: nil, on: channel)

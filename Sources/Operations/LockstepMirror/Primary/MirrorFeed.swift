@@ -255,7 +255,9 @@ final class MirrorFeed {
     private func note(_ reportedLag: Lag, of mirror: Connection) throws {
         var lag = reportedLag
         // On a slow link the mirror does not know the backlog, because the report of it waits behind that backlog.
-        if lag.exceeds(Timing.ordinaryLagMax) { lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes) }
+        if lag.exceeds(Timing.ordinaryLagMax) {
+            lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes + mirror.link.unsentBytes)
+        }
         if lag.isBelow(Timing.leaseTerm) { try keeper.changeRecord(at: now()) { $0.mirroredUntil = nil } }
         let bytesWritten = node.bytesWritten
         shared.contact.withLock { $0.note(lag, bytesWritten: bytesWritten, at: now()) }

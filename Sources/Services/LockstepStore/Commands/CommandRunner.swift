@@ -25,14 +25,15 @@ package struct CommandRunner: Sendable {
         }
 
         package func evictionCandidates(needingDeadline: Bool) async throws -> [EvictionCandidate] {
-            try await handle.reading(.local).evictionCandidates(needingDeadline: needingDeadline, Reading())
+            try await handle.reading(.local).evictionCandidates(
+                needingDeadline: needingDeadline, Reading(at: handle.group.presentTime))
         }
 
         package func evict(_ candidates: [EvictionCandidate]) async throws { try await handle.evict(candidates) }
 
         /// Runs requests as one linearizable query.
         package nonisolated(nonsending) func read(_ requests: [Request]) async throws -> [Response] {
-            try await handle.reading(.leased).read(requests, Reading())
+            try await handle.reading(.leased).read(requests, Reading(at: handle.group.presentTime))
         }
     }
 
@@ -71,7 +72,8 @@ package struct CommandRunner: Sendable {
     package nonisolated(nonsending) func read(
         _ request: Request, with keys: [KeyPosition], within timeout: Duration? = nil
     ) async throws -> [Response] {
-        try await (timeout.map(namespace.shards.within) ?? namespace.shards).read([request], Reading(), with: keys)
+        try await (timeout.map(namespace.shards.within) ?? namespace.shards).read(
+            [request], Reading(at: namespace.presentTime()), with: keys)
     }
 
     /// Runs a call, and runs it again after preparing a shard that is new.

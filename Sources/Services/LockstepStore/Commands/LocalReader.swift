@@ -13,6 +13,8 @@ package final class LocalReader {
 
     private let shards = ShardReader(StoreShard.entry)
     private let interpreter: Interpreter
+    /// A group that has the time of the cluster, which corrects a wrong clock of this host.
+    private var anyGroup: Group<StoreShard>?
     /// For each command of a read, the end of its entries.
     @exclusivity(unchecked) private var ends: [Int] = []
     /// The shard of each slot; empty if shard 0 has all slots.
@@ -25,7 +27,10 @@ package final class LocalReader {
         interpreter.keys.fetched = FetchedEntries()
     }
 
-    package func add(_ shard: CommandRunner.Shard, at index: Int) { shards.add(shard.handle, at: index) }
+    package func add(_ shard: CommandRunner.Shard, at index: Int) {
+        shards.add(shard.handle, at: index)
+        anyGroup = shard.handle.group
+    }
 
     /// Returns the shard that is believed to have a key.
     package func owner(of position: KeyPosition) -> Int { owners.isEmpty ? 0 : Int(owners[position.slot]) }
@@ -105,7 +110,7 @@ package final class LocalReader {
     /// True if the last ``answer(_:in:to:bytesMax:canWait:)`` has met a reply that was too long.
     package var hasLackedMemory: Bool { interpreter.response.hasLackedMemory == true }
 
-    private var time: Timestamp { max(shards.time, .present) }
+    private var time: Timestamp { max(shards.time, anyGroup?.presentTime ?? .present) }
 
     /// Returns nil if the key cannot be read here now, and a nil entry if the key is absent.
     private func entry(of key: Key) -> Entry?? {

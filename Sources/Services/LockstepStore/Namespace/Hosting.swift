@@ -42,6 +42,7 @@ extension Node {
         namespace.isDurable = options.durability != .inMemory
         namespace.isOnDisk = options.keyedStorage != .memory
         namespace.statistics = statistics
+        namespace.presentTime = { self.presentTime }
         Task.detached { [namespace] in await Maintenance(namespace, on: self).run() }
         if namespace.isDurable {
             Task.detached { [namespace] in await Maintenance(namespace, on: self).keepRestartsShort() }
@@ -62,7 +63,8 @@ extension Namespace {
     /// and a script may name no key.
     package func waitForSlots() async {
         // If the namespace is out of service, each later call gets an error of its own.
-        _ = try? await shards.within(Self.slotsTimeout).read([], Reading(), with: [KeyPosition(firstIn: 0)])
+        _ = try? await shards.within(Self.slotsTimeout).read(
+            [], Reading(at: presentTime()), with: [KeyPosition(firstIn: 0)])
     }
 }
 

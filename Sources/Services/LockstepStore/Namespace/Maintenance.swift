@@ -86,7 +86,7 @@ struct Maintenance {
         let original = try await first.currentSettings() ?? Settings()
         if original.isLater(than: try await shard.currentSettings()) { try await shard.adopt(original) }
         guard shard.group.id == first.group.id else { return }
-        let now = Timestamp.present.milliseconds
+        let now = first.group.presentTime.milliseconds
         let ended = original.subscriptions.first { subscription in
             guard let deadline = subscription.deadline else { return false }
             return deadline < now
@@ -99,7 +99,7 @@ struct Maintenance {
         var rank = shard.rank ?? 0
         let deadline = ContinuousClock.now + Self.period / 2
         while true {
-            let due = try await shard.handle.dueKeys(from: rank, Reading())
+            let due = try await shard.handle.dueKeys(from: rank, Reading(at: shard.handle.group.presentTime))
             if !due.keys.isEmpty || due.needsCleanup == true { try await shard.handle.sweep(due.keys) }
             rank = due.next
             let hasManyDueKeys = due.keys.count > DueKeys.sampleCount / 10

@@ -20,6 +20,8 @@ public struct Namespace: Sendable {
     let openFeed: @Sendable () async throws -> Feed.Handle
     /// False in memory, and in a client, which does not know.
     var isDurable = false
+    /// Returns the time against which queries compare deadlines. A member corrects a wrong clock of its host.
+    var presentTime: @Sendable () -> Timestamp = { .present }
     package internal(set) var isOnDisk = false
     package internal(set) var statistics = ReplicaStatistics()
     private(set) var database = 0
@@ -84,7 +86,7 @@ public struct Namespace: Sendable {
     {
         let item = try await withSettings {
             do {
-                return try await shards.get(self.key(key), asOf: version, Reading())
+                return try await shards.get(self.key(key), asOf: version, Reading(at: presentTime()))
             } catch is Keyspace.NeedsUpdate {
                 return try await shards.getInOrder(self.key(key), asOf: version)
             }
@@ -114,7 +116,7 @@ public struct Namespace: Sendable {
         var next = Optional(KeyPosition(rawValue: 0))
         while let cursor = next {
             let page = try await withSettings {
-                try await shards.list(key(prefix), from: cursor, withValues: withValues, Reading())
+                try await shards.list(key(prefix), from: cursor, withValues: withValues, Reading(at: presentTime()))
             }
             items += page.items
             next = page.next

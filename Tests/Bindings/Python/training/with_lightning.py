@@ -52,7 +52,7 @@ data = torch.randn(48, 4)
 model = Model()
 checkpoints = ModelCheckpoint(monitor="error", save_top_k=-1)
 trainer = lightning.Trainer(
-    strategy=ElasticStrategy() if is_rank else "auto",
+    strategy=ElasticStrategy(drop_batches=is_manual) if is_rank else "auto",
     accelerator="cpu",
     max_epochs=3,
     accumulate_grad_batches=1 if is_manual else 2 if is_rank else 6,

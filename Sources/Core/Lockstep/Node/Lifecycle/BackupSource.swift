@@ -9,9 +9,13 @@ final class BackupSource: Sendable {
     private let log: NodeLog?
     private let pinned = Mutex<(readers: [HistoryReader], files: Set<String>)>(([], []))
 
+    /// The signatures from before the first survey. A later signature may cover entries after the cut.
+    private let signedHeads: [String: SignedHead]
+
     init(_ incarnation: Incarnation, for author: String) {
         self.incarnation = incarnation
         log = incarnation.registry.pollers.log
+        signedHeads = log?.store.manifest.groups.compactMapValues(\.signedHead) ?? [:]
         incarnation.logger.notice("an operator takes a backup", metadata: ["author": "\(author)"])
     }
 
@@ -23,7 +27,7 @@ final class BackupSource: Sendable {
         }
         switch request {
         case .survey:
-            let time = Timestamp.present.nanoseconds
+            let time = incarnation.registry.clock.present.nanoseconds
             incarnation.surveyLogs(in: log) { logs in
                 guard let logs else { return reply(.refusal("It is joining, or has no majority.")) }
                 replyFromThread { .survey(BackupSurvey(logs, log.store.manifest, at: time)) }
@@ -42,6 +46,12 @@ final class BackupSource: Sendable {
             let trusted = log[GroupID(group)]?.firstTrustedIndex(of: reader.history) ?? 0
             guard let first = reader.history.snapshots.first(where: { $0.position.index >= trusted }) else { continue }
             reader.history.removeAll(before: first)
+            if let head = signedHeads[group], first.position <= head.position {
+                while let last = reader.history.snapshots.last, last.position > head.position {
+                    reader.history.removeLastSnapshot()
+                }
+                reader.history.signedHead = head
+            }
             readers[group] = reader
         }
         pinned.withLock { $0 = (Array(readers.values), Set(readers.values.flatMap(\.history.files))) }
@@ -75,6 +85,8 @@ extension BackupSurvey {
         }
         for (group, history) in manifest.groups where !active.contains(group) {
             let origin = history.stored.vote.origin
+            let awaitsRestoredNode = origin == 0 && history.stored.betterBackups != nil
+            if awaitsRestoredNode, !logs.deleted.contains(where: { $0.group == group }) { dormant.insert(group) }
             guard origin != 0, !logs.deleted.contains(DeletedHistory(group: group, origin: origin)) else { continue }
             if history.end.index > 0 || !history.stored.vote.sets.isEmpty { dormant.insert(group) }
             guard manifest.holds(history) else { continue }

@@ -157,9 +157,10 @@ struct GroupDeleter: Sendable {
         let news = deletions.lacking(erased.filter { $0.origin != 0 })
         let recorded = manifest?.deleted ?? []
         if !erased.isEmpty || !deleted.isSubset(of: recorded) {
+            let time = registry.clock.present.nanoseconds
             let kept = recorded.filter { !deleted.contains($0) } + deletions.histories + news
             try await log.write { store in
-                try store.remove(erased.map(\.group), recording: kept.suffix(DeletedHistory.countMax))
+                try store.remove(erased.map(\.group), recording: kept.suffix(DeletedHistory.countMax), at: time)
                 for history in erased { CrashNote(of: history.group, on: store.disk)?.remove() }
             }
         }

@@ -338,3 +338,10 @@ extension Node {
         return try await body()
     }
 }
+
+extension Node {
+    /// The time with which this node stamps updates: that of its host, unless the clocks of most members disagree.
+    public var presentTime: Timestamp {
+        Timestamp(nanoseconds: lifecycle.incarnation.registry.pollers.clock.nanoseconds)
+    }
+}

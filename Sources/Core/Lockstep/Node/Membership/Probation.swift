@@ -1,6 +1,7 @@
 import LockstepFabric
 import LockstepLog
 import LockstepProtocol
+import Logging
 import Synchronization
 
 /// Decides when a node asks to be a member: after its quarantine, and once its disk and its links are about as fast as those of the
@@ -167,6 +168,14 @@ package final class Probation: Sendable {
             if case .space(let need?)? = answer { return budget.lack(for: need) } else { return nil }
         }
         guard let lack = lacks.max(), lack > 0 else { return nil }
+        if log.store.manifest.groups.values.contains(where: { $0.retainedIndex != nil }) {
+            log.logger.warning(
+                "this node gives up its recovery window, because it has no room to return; the members keep theirs")
+            // A write that fails ends the node. The next trial finds the free space.
+            try? await log.write { store in
+                try store.apply(store.manifest.groups.keys.map { ($0, { @Sendable in $0.dropRecoveryWindow() }) })
+            }
+        }
         for member in members { send(.lacksSpace, as: 0, to: member) }
         return .keptOut(
             "This node is on probation: its disk lacks \(lack >> 20 + 1) MiB for the state of the members. Make room on that disk, or delete data."

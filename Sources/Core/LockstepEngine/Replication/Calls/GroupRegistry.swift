@@ -24,7 +24,7 @@ package final class GroupRegistry: Sendable {
     private let ringSize: Int
     private let region: SharedMemoryRegion
     package let logger: Logger
-    let clock: HybridClock
+    package let clock: HybridClock
     private let state = Mutex(State())
     /// The errors for new updates while the node is at its memory limit, and while a disk is nearly full. Their lock is taken before
     /// that of `state`.

@@ -11,7 +11,7 @@ package final class HybridClock: Sendable {
     init(_ base: ClusterClock) { self.base = base }
 
     /// The time of this node, or of the latest update if that is ahead.
-    var present: Timestamp { Timestamp(nanoseconds: max(base.nanoseconds, latest.load(ordering: .relaxed))) }
+    package var present: Timestamp { Timestamp(nanoseconds: max(base.nanoseconds, latest.load(ordering: .relaxed))) }
 
     /// The time of the latest update that this node has run or heard of.
     var latestUpdate: Int64 { latest.load(ordering: .relaxed) }

@@ -45,6 +45,7 @@ package final class Pollers: Sendable {
             Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags)
         }
         tasks = all.map { PollerTasks($0) }
+        log?.clock.withLock { $0 = clock }
     }
 
     package var first: Poller { all[0] }

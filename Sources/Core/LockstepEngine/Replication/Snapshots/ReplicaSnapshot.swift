@@ -16,6 +16,8 @@ package struct LogRequest: Codable, Sendable {
     var snapshotVerdict: VerdictID?
     /// The bytes that the member's disk can take; nil if that is unknown.
     var freeBytes: Int?
+    /// The size of the histories of all groups on that disk.
+    var keptBytes: Int?
     /// True if the member has loaded its log, so that even many entries cost less than a snapshot.
     var isLoaded: Bool?
     /// True for a shard that could not load a snapshot with rows on disk.

@@ -1,4 +1,5 @@
 import LockstepLog
+import Synchronization
 
 extension GroupOptions.SnapshotPolicy.Retention {
     /// The retention after a snapshot that frees space; nil if the program has asked for a history that such a snapshot would not shorten.
@@ -15,8 +16,9 @@ extension NodeLog {
     /// The times of the node's recovery window, in nanoseconds since 1970; nil if the node has none.
     package var recoveryWindow: ClosedRange<Int64>? {
         configuration.recoveryWindow.map { length in
-            let present = Timestamp.present
-            return max(0, (present + (.zero - length)).nanoseconds)...present.nanoseconds
+            // A clock that has not been compared may be far ahead, and must free nothing.
+            let present = clock.withLock { $0.flatMap { $0.isCompared ? $0.nanoseconds : nil } } ?? 0
+            return present - length.nanoseconds...present
         }
     }
 }
@@ -66,6 +68,7 @@ extension GroupHistory {
     ) {
         guard let retained = oldestSnapshot(in: retention), let oldest = oldestSnapshot(in: retention, or: window)
         else { return }
+        retainedIndex = window.map { _ in retained.position.index }
         if let window { thinOutSnapshots(from: oldest, to: retained, for: window) }
         let heldBytes = held.map(logBytes(after:)) ?? 0
         guard let last = snapshots.last, !last.databaseFiles.isEmpty else {
@@ -82,6 +85,12 @@ extension GroupHistory {
         }
     }
 
+    /// Forgets the history that only a recovery window has kept.
+    package mutating func dropRecoveryWindow() {
+        if let first = snapshots.first(where: { $0.position.index == retainedIndex }) { removeAll(before: first) }
+        retainedIndex = nil
+    }
+
     /// Forgets most snapshots between two snapshots. A restore needs only the first of them, and the log.
     private mutating func thinOutSnapshots(from first: Snapshot, to last: Snapshot, for window: ClosedRange<Int64>) {
         for place in snapshots.indices.reversed() {
@@ -92,9 +101,12 @@ extension GroupHistory {
         }
     }
 
-    /// Returns true for the first snapshot in its quarter of a window's length, at which the history can later be cut.
+    /// Returns true for the first snapshot in its quarter of a window's length, at which the history can later be cut. Also returns true for the
+    /// last snapshot of a release, without which the next release would run earlier entries.
     private func isMilestone(at place: Int, of window: ClosedRange<Int64>?) -> Bool {
         guard let window else { return false }
+        let entries = snapshots[place].position.index..<snapshots[place + 1].position.index
+        if stored.formerReleases?.contains(where: { entries.contains($0.end) }) == true { return true }
         let period = max(1, (window.upperBound - window.lowerBound) / Self.snapshotsPerWindow)
         return snapshots[place].position.time / period > snapshots[place - 1].position.time / period
     }

@@ -182,7 +182,7 @@ package final class GroupLog: Sendable {
             node.logger.warning(
                 "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
         }
-        stored.noteRelease(schema, build: build)
+        stored.noteRelease(schema, build: build, after: history)
         // Without skips their term means nothing, and an unchanged history needs no write.
         if !skipped.isEmpty || !stored.skipped.isEmpty { stored.skip(only: skipped) }
         history.stored = stored
@@ -236,7 +236,7 @@ package final class GroupLog: Sendable {
             if isHolder {
                 history.isDamaged = false
                 history.damagedFiles = nil
-                stored.noteRelease(schema, build: build)
+                stored.noteRelease(schema, build: build, after: history)
             }
             history.stored = stored
         }

@@ -38,6 +38,7 @@ private struct LogSender: Codable {
     let verdict: VerdictID?
     /// The identities of the receiver's files that this transfer leaves out.
     let reusedFiles: Set<UInt64>?
+    let formerReleases: [StoredGroup.FormerRelease]?
 }
 
 extension GroupLog {
@@ -51,6 +52,7 @@ extension GroupLog {
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
+            keptBytes: node.diskWatch.budget?.history,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
             receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }))
@@ -101,8 +103,12 @@ extension GroupLog {
         // The receiver's other groups need their share of its disk, and each received byte adds a byte to its reserve.
         let mayFillDisk = request.freeBytes.map { $0 < 2 * (node.diskWatch.budget?.history ?? 0) } ?? false
         let retention = (mayFillDisk ? request.retention.whenFreeingSpace : nil) ?? request.retention
-        let hasRoomForWindow = request.freeBytes.map { $0 > history.bytes(from: first) + last.bytes } ?? true
-        let window = hasRoomForWindow ? node.recoveryWindow : nil
+        let bytesWithWindows = node.diskWatch.budget.map { $0.history + $0.reserve } ?? 0
+        let hasRoomForWindows =
+            request.freeBytes.map {
+                $0 + (request.keptBytes ?? 0) > bytesWithWindows && $0 > history.bytes(from: first)
+            } ?? true
+        let window = hasRoomForWindows ? node.recoveryWindow : nil
         let oldest = max(first.position, (history.oldestSnapshot(in: retention, or: window) ?? last).position)
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
@@ -129,7 +135,7 @@ extension GroupLog {
             try $0.write(
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
-                    reusedFiles: Set(reused.compactMap(\.identity))))
+                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: history.stored.formerReleases))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
@@ -271,6 +277,7 @@ extension LogSession {
             history.replace(with: received.snapshots, and: archives, of: sender.outline)
             history.signedHead = received.signedHead
             history.stored.snapshotVerdict = sender.verdict
+            history.stored.formerReleases = sender.formerReleases
             log.adopt(&history, skipping: sender.skipped)
         }
         withExtendedLifetime(files) {}

@@ -24,6 +24,8 @@ package final class NodeLog: Sendable {
     /// The groups that are about to be hosted, and whose snapshots this release has already been able to decode.
     package let decodedGroups = Mutex<Set<GroupID>>([])
     package let diskWatch = DiskWatch()
+    /// The clock of the node; nil until the node begins to join.
+    let clock = Mutex<ClusterClock?>(nil)
     /// The bytes written since the start, with padding.
     package let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.

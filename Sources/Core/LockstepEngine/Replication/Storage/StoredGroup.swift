@@ -90,7 +90,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     /// True if an operator lets the next recovery go on without the missing holders.
     package var acceptsLoss = false
     /// The holders whose backups have the latest updates, if this history was restored from the backup of another node.
-    private(set) var betterBackups: [String]?
+    package private(set) var betterBackups: [String]?
     /// The entries that the replica passes over, and that all its snapshots have passed over.
     package private(set) var skipped: Set<LogEntryID> = []
     /// The promised term at the last change of ``skipped``.
@@ -98,6 +98,19 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     /// The last ``AuditVerdict`` after which this directory got a snapshot of the state that was kept.
     var snapshotVerdict: VerdictID?
     private var lastUpgrade: Upgrade?
+    /// The earlier releases that have written parts of the kept history, oldest first; nil if there are none.
+    var formerReleases: [FormerRelease]?
+
+    /// A release that has hosted the group up to an index. A restore to that time needs that release.
+    struct FormerRelease: Sendable, Hashable, Codable {
+        let end: UInt64
+        fileprivate let build: UInt64
+        /// Nil if the next release has the same schema.
+        fileprivate let schema: EncodedSchema?
+    }
+
+    /// The most former releases that are remembered. Each write of a vote writes them too.
+    private static let formerReleasesMax = 32
 
     /// A change of the build that hosts the group.
     private struct Upgrade: Sendable, Hashable, Codable {
@@ -109,16 +122,29 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     var wasUpgraded: Bool { lastUpgrade == Upgrade(verdict: vote.verdict?.id) }
 
     private enum CodingKeys: String, CodingKey {
-        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade
+        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade, formerReleases
         case encodedSchema = "schema"
     }
 
-    /// Makes the next start check that its release can run the log, as after an upgrade.
-    package mutating func forgetBuild() { build = 0 }
+    /// Goes back to the release that hosted the group at an index.
+    mutating func rewindRelease(to index: UInt64) {
+        while let former = formerReleases?.last, former.end >= index {
+            formerReleases?.removeLast()
+            build = former.build
+            encodedSchema = former.schema ?? encodedSchema
+        }
+    }
 
-    /// Records the release that hosts the group now.
-    mutating func noteRelease(_ schema: ActorSchema, build: UInt64) {
-        if encodedSchema != nil, build != self.build { lastUpgrade = Upgrade(verdict: vote.verdict?.id) }
+    /// Records the release that hosts the group from the end of a history on.
+    mutating func noteRelease(_ schema: ActorSchema, build: UInt64, after history: GroupHistory) {
+        if encodedSchema != nil, build != self.build {
+            lastUpgrade = Upgrade(verdict: vote.verdict?.id)
+            let former = FormerRelease(
+                end: history.end.index, build: self.build, schema: self.schema == schema ? nil : encodedSchema)
+            let start = history.snapshots.first?.position.index ?? 0
+            formerReleases = ((formerReleases ?? []).filter { $0.end >= start } + [former]).suffix(
+                Self.formerReleasesMax)
+        }
         self.schema = schema
         self.build = build
     }

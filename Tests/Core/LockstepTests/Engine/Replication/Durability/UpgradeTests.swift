@@ -1,5 +1,6 @@
 import Distributed
 import Foundation
+import LockstepLog
 import Testing
 
 @testable import Lockstep
@@ -150,6 +151,27 @@ struct UpgradeTests {
                 try await cluster.startShop(on: "b") { Strict.Shop(actorSystem: $0) }.stock()
             }
             #expect(error?.message.contains("cannot decode the arguments") == true)
+        }
+    }
+}
+
+extension UpgradeTests {
+    @Test("A history that is rewound to before an upgrade starts with the former release")
+    func rewindsTheRelease() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startFirst().receive(Order(dozens: 1))
+            await cluster.crash()
+            let moment = Timestamp.present
+            try await cluster.startShop { Second.Shop(actorSystem: $0) }.ship(5)
+            await cluster.crash()
+            let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
+            var reader = store.reader(of: "shop")
+            try reader.rewind(to: moment.nanoseconds)
+            #expect(try reader.rewindRelease())
+            reader.history.restore(as: 7)
+            try store.change { $0.groups["shop"] = reader.history }
+            store.close()
+            #expect(try await cluster.startFirst().stock() == 12)
         }
     }
 }
