@@ -286,7 +286,9 @@ struct ServerTests {
         try await withStore { store in
             let keys = { (count: Int) in (0..<count).map { ["SET", "k\($0)", "1", "EX", "1000"] } }
             _ = try await store.clients[0].replies(to: keys(10) + [["SELECT", "1"]] + keys(count) + [["FLUSHDB"]])
-            #expect(try await store.namespaces[0].shards.shards.shard(0).dueKeys(from: 0, Reading()).total == 10)
+            #expect(
+                try await store.namespaces[0].shards.shards.shard(0).dueKeys(from: 0, Reading(at: .present)).total == 10
+            )
         }
     }
 

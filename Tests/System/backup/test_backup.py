@@ -190,21 +190,29 @@ def test_a_restored_group_that_is_not_hosted_survives_the_loss_of_a_node():
         assert 'Group "streams' in run_lockstep("log describe", store.path("second"))
 
 
-def test_one_wrong_clock_changes_neither_the_window_nor_the_reads_nor_the_time_of_a_deletion():
-    with WindowStore() as store:
-        call = store.connect(1)
-        call("SET", "lease", 1, "EX", 1000)
+class ClockStore(WindowStore):
+    def __init__(self, seconds_ahead):
+        super().__init__()
+        self.seconds_ahead = seconds_ahead
+
+    def settings(self, node):
+        return super().settings(node) | false_clock(FAKETIME=f"+{self.seconds_ahead[node]}")
+
+
+def test_one_clock_that_is_ahead_changes_neither_the_window_nor_the_reads():
+    with ClockStore([7200, 0, 0]) as store:
+        store.connect(1)("SET", "lease", 1, "EX", 1000)
         replace_snapshots(store.connect(0))
-        usual = store.settings
-        for offset in ["+2h", "-15"]:
-            store.settings = lambda node, offset=offset: usual(node) | false_clock(FAKETIME=offset)
-            store.kill(0)
-            store.start_all()
-            wrong = store.connect(0)
-            replace_snapshots(wrong)
-            assert wrong("KEYS", "l*") == [b"lease"] and wrong("TTL", "lease") > 0
-            assert re.search(r'store/0"\s+history +versions 0 ', run_lockstep("log describe", store.path(0)))
-        before = moment()
+        store.kill(0)
+        store.start_all()
+        wrong = store.connect(0)
+        assert wrong("KEYS", "l*") == [b"lease"] and wrong("TTL", "lease") > 0
+        assert re.search(r'store/0"\s+history +versions 0 ', run_lockstep("log describe", store.path(0)))
+
+
+def test_one_clock_that_is_behind_does_not_hide_a_deletion():
+    with ClockStore([0, 60, 60]) as store:
+        before = f"@{time.time() + 60:.6f}"
         time.sleep(1)
         run_lockstep("group delete files --cluster", store.cluster)
         store.back_up("backup")

@@ -10,7 +10,7 @@ package enum BackupRequest: Hashable, Sendable, Codable {
     case read(file: String, offset: Int, count: Int)
 
     /// The silence after which a member ends the connection, and so frees the files.
-    package static let silenceMax = Duration.seconds(60)
+    package static let silenceMax = Duration.nanoseconds(ClientLimit.silenceNanoseconds)
 
     var isValid: Bool {
         guard case .read(_, let offset, let count) = self else { return true }

@@ -5,10 +5,12 @@ extension HistoryReader {
     ///   - time: Nanoseconds since 1970.
     ///   - index: The end of a backup, which keeps all views up to there. Nil also removes the views after the time.
     package mutating func rewind(to time: Int64, upTo index: UInt64? = nil) throws {
-        guard var end = history.lastSnapshot(until: time, upTo: index ?? .max)?.position else {
+        guard let last = history.lastSnapshot(until: time, upTo: index ?? .max)?.position else {
             throw LogError.damaged("\(disk.path)/manifest-a", "a history has no snapshot before its cut")
         }
-        let next = history.snapshots.first { $0.position.index > end.index }?.position ?? history.end
+        // A snapshot has the time of its last update, so views of a later time may precede it.
+        var end = index == nil ? (history.lastSnapshot(until: last.time - 1) ?? history.snapshots[0]).position : last
+        let next = history.snapshots.first { $0.position.index > last.index }?.position ?? history.end
         try forEachRecord(from: end.index, to: min(index ?? .max, next.index)) { record in
             record.forEach { entry, position in
                 // A view that the actor does not hear of leaves the time of the log as it is, but may raise the level.

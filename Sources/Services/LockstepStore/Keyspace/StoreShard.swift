@@ -543,7 +543,7 @@ struct Reading: Codable, Sendable {
     let time: Timestamp
     let seed: UInt64
 
-    init(at time: Timestamp = .present) {
+    init(at time: Timestamp) {
         self.time = time
         // The clock varies enough for `SRANDMEMBER`, and needs no system call.
         seed = StableHash.mix(UInt64(bitPattern: time.nanoseconds), 0)

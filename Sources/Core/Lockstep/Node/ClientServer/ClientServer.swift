@@ -99,8 +99,8 @@ package final class ClientGuest: SocketLink {
     init(_ socket: any ControlSocket, _ handshake: Handshake) { connection = Connection(socket, handshake) }
 
     package var expiry: Int64 {
-        guard isKnown else { return connection.openedAt + ControlLimit.silenceNanoseconds }
-        return connection.heardAt
-            + (backup == nil ? ClientLimit.silenceNanoseconds : BackupRequest.silenceMax.nanoseconds)
+        isKnown
+            ? connection.heardAt + ClientLimit.silenceNanoseconds
+            : connection.openedAt + ControlLimit.silenceNanoseconds
     }
 }

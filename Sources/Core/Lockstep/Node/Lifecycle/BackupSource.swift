@@ -10,12 +10,15 @@ final class BackupSource: Sendable {
     private let pinned = Mutex<(readers: [HistoryReader], files: Set<String>)>(([], []))
 
     /// The signatures from before the first survey. A later signature may cover entries after the cut.
-    private let signedHeads: [String: SignedHead]
+    private let signedHeads: [String: (origin: UInt64, head: SignedHead)]
 
     init(_ incarnation: Incarnation, for author: String) {
         self.incarnation = incarnation
         log = incarnation.registry.pollers.log
-        signedHeads = log?.store.manifest.groups.compactMapValues(\.signedHead) ?? [:]
+        signedHeads =
+            log?.store.manifest.groups.compactMapValues { history in
+                history.signedHead.map { (history.stored.vote.origin, $0) }
+            } ?? [:]
         incarnation.logger.notice("an operator takes a backup", metadata: ["author": "\(author)"])
     }
 
@@ -46,7 +49,9 @@ final class BackupSource: Sendable {
             let trusted = log[GroupID(group)]?.firstTrustedIndex(of: reader.history) ?? 0
             guard let first = reader.history.snapshots.first(where: { $0.position.index >= trusted }) else { continue }
             reader.history.removeAll(before: first)
-            if let head = signedHeads[group], first.position <= head.position {
+            if let (origin, head) = signedHeads[group], origin == reader.history.stored.vote.origin,
+                first.position <= head.position
+            {
                 while let last = reader.history.snapshots.last, last.position > head.position {
                     reader.history.removeLastSnapshot()
                 }

@@ -6,8 +6,8 @@ extension Incarnation {
         let view = membership.view
         let denial = try denialKeeper.change(.node(name), isDenied: true)
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
-            let isVoter = try await hasVoter(name)
-            if name != view.me.name, isVoter || isForced {
+            let isKnown = try await isForced ? true : hasVoter(name)
+            if name != view.me.name, isKnown {
                 // A slow disk must not leave the node denied and still a voter.
                 async let settled = denialKeeper.settle(denial, by: (NodeOrder.timeout * 3 / 4).deadline)
                 try await retire(name)

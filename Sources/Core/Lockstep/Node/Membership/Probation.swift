@@ -163,14 +163,15 @@ package final class Probation: Sendable {
         guard let budget = try? await NodeLog.read(within: answerTimeout, { log.measureDisk(countingGarbage: true) })
         else { return nil }
         // Any member may become the source of the transfer. The trial of the echoes judges a member that does not answer.
-        let lacks = await forEach(members) { member -> Int? in
+        let needs = await forEach(members) { member -> SpaceNeed? in
             let answer = await self.ask(.askSpace(name: name, ends: ends), of: [member], within: self.answerTimeout)
-            if case .space(let need?)? = answer { return budget.lack(for: need) } else { return nil }
+            if case .space(let need?)? = answer { return need } else { return nil }
         }
-        guard let lack = lacks.max(), lack > 0 else { return nil }
-        if log.store.manifest.groups.values.contains(where: { $0.retainedIndex != nil }) {
+        guard let lack = needs.map(budget.lack).max(), lack > 0 else { return nil }
+        let withoutWindow = budget.freeing(log.store.manifest.groups.values.map(\.recoveryWindowBytes).reduce(0, +))
+        if needs.allSatisfy({ withoutWindow.lack(for: $0) <= 0 }) {
             log.logger.warning(
-                "this node gives up its recovery window, because it has no room to return; the members keep theirs")
+                "this node gives up its recovery window, because it has no room to return")
             // A write that fails ends the node. The next trial finds the free space.
             try? await log.write { store in
                 try store.apply(store.manifest.groups.keys.map { ($0, { @Sendable in $0.dropRecoveryWindow() }) })

@@ -45,6 +45,11 @@ package struct DiskBudget: Sendable {
         return hasTriedToFree ? .full : .short
     }
 
+    /// Returns the budget after a part of the history has been dropped.
+    package func freeing(_ bytes: Int) -> DiskBudget {
+        DiskBudget(total: total, free: free + bytes, history: history - bytes, reserve: reserve)
+    }
+
     /// Returns the further free space that a node needs to return; 0 or less if the node has enough.
     package func lack(for need: SpaceNeed) -> Int {
         // The former history is dropped only when the new history is durable.

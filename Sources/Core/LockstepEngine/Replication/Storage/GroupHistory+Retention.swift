@@ -24,7 +24,7 @@ extension NodeLog {
 }
 
 extension GroupHistory {
-    /// The snapshots that only a recovery window keeps. The log then reaches back a quarter further than the window at most.
+    /// The snapshots that only a recovery window keeps.  The log of a busy group then reaches a quarter beyond the window.
     private static let snapshotsPerWindow: Int64 = 4
     /// The least log that a group with stored maps keeps for members that return.
     private static let keptLogBytesMin = 256 << 20
@@ -47,8 +47,10 @@ extension GroupHistory {
         -> Snapshot?
     {
         guard let retained = oldestSnapshot(in: retention) else { return nil }
-        guard let window else { return retained }
-        return lastSnapshot(until: window.lowerBound, upTo: retained.position.index) ?? snapshots.first
+        guard let window, retained != snapshots.first else { return retained }
+        // The snapshot of a quiet group has the time of its last update, even if a later release has written it.
+        let upgrade = stored.formerReleases?.first { $0.time > window.lowerBound }?.end ?? .max
+        return lastSnapshot(until: window.lowerBound, upTo: min(retained.position.index, upgrade)) ?? snapshots.first
     }
 
     /// Returns true if a retention asks for a time before a snapshot.
@@ -68,7 +70,7 @@ extension GroupHistory {
     ) {
         guard let retained = oldestSnapshot(in: retention), let oldest = oldestSnapshot(in: retention, or: window)
         else { return }
-        retainedIndex = window.map { _ in retained.position.index }
+        noteRetention(retention, besides: window)
         if let window { thinOutSnapshots(from: oldest, to: retained, for: window) }
         let heldBytes = held.map(logBytes(after:)) ?? 0
         guard let last = snapshots.last, !last.databaseFiles.isEmpty else {
@@ -85,11 +87,18 @@ extension GroupHistory {
         }
     }
 
-    /// Forgets the history that only a recovery window has kept.
-    package mutating func dropRecoveryWindow() {
-        if let first = snapshots.first(where: { $0.position.index == retainedIndex }) { removeAll(before: first) }
-        retainedIndex = nil
+    /// Records which part of the history only a recovery window keeps. A node on probation hosts no group, and so knows no retention.
+    mutating func noteRetention(_ retention: GroupOptions.SnapshotPolicy.Retention, besides window: ClosedRange<Int64>?)
+    {
+        retainedIndex = window == nil ? nil : oldestSnapshot(in: retention)?.position.index
     }
+
+    private var firstRetained: Snapshot? { retainedIndex.flatMap { lastSnapshot(until: .max, upTo: $0) } }
+
+    /// The bytes that only a recovery window keeps.
+    package var recoveryWindowBytes: Int { firstRetained.map { bytes(from: snapshots[0]) - bytes(from: $0) } ?? 0 }
+
+    package mutating func dropRecoveryWindow() { if let firstRetained { removeAll(before: firstRetained) } }
 
     /// Forgets most snapshots between two snapshots. A restore needs only the first of them, and the log.
     private mutating func thinOutSnapshots(from first: Snapshot, to last: Snapshot, for window: ClosedRange<Int64>) {

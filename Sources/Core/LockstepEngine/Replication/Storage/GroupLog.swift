@@ -186,6 +186,7 @@ package final class GroupLog: Sendable {
         // Without skips their term means nothing, and an unchanged history needs no write.
         if !skipped.isEmpty || !stored.skipped.isEmpty { stored.skip(only: skipped) }
         history.stored = stored
+        history.noteRetention(policy.retention, besides: node.recoveryWindow)
     }
 
     // MARK: - State transfers

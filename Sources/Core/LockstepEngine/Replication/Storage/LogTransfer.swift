@@ -39,6 +39,13 @@ private struct LogSender: Codable {
     /// The identities of the receiver's files that this transfer leaves out.
     let reusedFiles: Set<UInt64>?
     let formerReleases: [StoredGroup.FormerRelease]?
+
+    /// Marks a history as continuing the sender's history.
+    func pass(to history: inout GroupHistory, of log: GroupLog) {
+        log.adopt(&history, skipping: skipped)
+        // The receiver may have been away at the upgrade, and then does not know where the former release has ended.
+        if build == log.build, let formerReleases { history.stored.formerReleases = formerReleases }
+    }
 }
 
 extension GroupLog {
@@ -192,7 +199,7 @@ extension LogSession {
             try wait { [log] history in
                 if position.index <= history.end.index, position != history.end { history.truncate(to: position) }
                 history.add(notes)
-                log.adopt(&history, skipping: sender.skipped)
+                sender.pass(to: &history, of: log)
             }
         case .databaseFile, .sharedDatabaseFile, .receivedDatabaseFile, .layer, .frame: break
         }
@@ -277,8 +284,8 @@ extension LogSession {
             history.replace(with: received.snapshots, and: archives, of: sender.outline)
             history.signedHead = received.signedHead
             history.stored.snapshotVerdict = sender.verdict
-            history.stored.formerReleases = sender.formerReleases
-            log.adopt(&history, skipping: sender.skipped)
+
+            sender.pass(to: &history, of: log)
         }
         withExtendedLifetime(files) {}
         return reader.history.bytes(from: reader.history.snapshots[0])

@@ -104,6 +104,8 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     /// A release that has hosted the group up to an index. A restore to that time needs that release.
     struct FormerRelease: Sendable, Hashable, Codable {
         let end: UInt64
+        /// The time at which the next release has taken over, in nanoseconds since 1970.
+        let time: Int64
         fileprivate let build: UInt64
         /// Nil if the next release has the same schema.
         fileprivate let schema: EncodedSchema?
@@ -140,7 +142,8 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         if encodedSchema != nil, build != self.build {
             lastUpgrade = Upgrade(verdict: vote.verdict?.id)
             let former = FormerRelease(
-                end: history.end.index, build: self.build, schema: self.schema == schema ? nil : encodedSchema)
+                end: history.end.index, time: Timestamp.present.nanoseconds, build: self.build,
+                schema: self.schema == schema ? nil : encodedSchema)
             let start = history.snapshots.first?.position.index ?? 0
             formerReleases = ((formerReleases ?? []).filter { $0.end >= start } + [former]).suffix(
                 Self.formerReleasesMax)

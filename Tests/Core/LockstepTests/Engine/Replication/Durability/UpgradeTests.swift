@@ -162,7 +162,9 @@ extension UpgradeTests {
             try await cluster.startFirst().receive(Order(dozens: 1))
             await cluster.crash()
             let moment = Timestamp.present
-            try await cluster.startShop { Second.Shop(actorSystem: $0) }.ship(5)
+            let upgraded = try await cluster.startShop { Second.Shop(actorSystem: $0) }
+            try await upgraded.group.takeSnapshot()
+            try await upgraded.ship(5)
             await cluster.crash()
             let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
             var reader = store.reader(of: "shop")
