@@ -14,7 +14,7 @@ from support.report import Report, option_parser, positive
 
 def back_up(store, name, *options):
     """Returns the bytes that the members have sent."""
-    return int(re.search(r"sent (\d+) bytes", store.back_up(name, *options))[1])
+    return int(re.search(r"sent (\d+) bytes", store.back_up(name, "--full-speed", *options))[1])
 
 
 def rate_during(store, work):

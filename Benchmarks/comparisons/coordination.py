@@ -35,15 +35,17 @@ def measure_peer(servers, client, seconds):
 
 
 def main():
-    options = option_parser("coordination", __doc__, seconds=3.0).parse_args()
-    etcd_client = [build_go("etcd.go"), "locks"]
-    zookeeper_client = [build_c("zookeeper_locks.c", libraries=["zookeeper_mt"])]
+    parser = option_parser("coordination", __doc__, seconds=3.0)
+    parser.add_argument("--without-zookeeper", action="store_true", help="compare with etcd only")
+    options = parser.parse_args()
     systems = {
         "Lockstep as a service": measure_lockstep("--as-service", options.seconds),
-        "etcd": measure_peer(etcd.servers, etcd_client, options.seconds),
-        "ZooKeeper": measure_peer(zookeeper.servers, zookeeper_client, options.seconds),
         "Lockstep in memory, from members": measure_lockstep("--caller task", options.seconds),
+        "etcd": measure_peer(etcd.servers, [build_go("etcd.go"), "locks"], options.seconds),
     }
+    if not options.without_zookeeper:
+        client = [build_c("zookeeper_locks.c", libraries=["zookeeper_mt"])]
+        systems["ZooKeeper"] = measure_peer(zookeeper.servers, client, options.seconds)
     report = Report()
     for name in FIGURES:
         for system, figures in systems.items():

@@ -16,12 +16,12 @@ package final class ClusterBackup {
     private static let cutTimeout = Duration.seconds(60)
     private static let roundPauseMicroseconds: UInt32 = 2_000
     private static let attemptPauseMicroseconds: UInt32 = 200_000
-    /// The copy rests for a third of the time that it works, which leaves the writers most of a shared disk.
-    private static let workPerRest: Int64 = 3
     private static let restNanosecondsMax: Int64 = 100_000_000
     /// The most attempts that begin to copy.
     private static let copiesMax = 5
 
+    /// True if the copy rests for as long as it works, which leaves the writers most of the members' disks.
+    package var rests = true
     /// The bytes that the members have sent.
     package private(set) var bytesCopied = 0
 
@@ -143,7 +143,7 @@ package final class ClusterBackup {
     }
 
     private func rest() {
-        usleep(UInt32(min((now() - restedAt) / Self.workPerRest, Self.restNanosecondsMax) / 1000))
+        usleep(UInt32(min(now() - restedAt, Self.restNanosecondsMax) / 1000))
         restedAt = now()
     }
 
@@ -157,7 +157,7 @@ package final class ClusterBackup {
             BackupWriter.Source(
                 node: name, directory: pinned.directory, histories: pinned.histories.filter { sources[$0.key] == name }
             ) { [self] file, bytes in
-                rest()
+                if rests { rest() }
                 let piece = try members.read(bytes, of: file, at: name)
                 bytesCopied += piece.count
                 note(.copied(bytes: bytesCopied))

@@ -33,6 +33,9 @@ struct BackupCommand: ParsableCommand {
         @Option(help: .cluster)
         var cluster: String?
 
+        @Flag(help: "Copy without the pauses that leave the writers most of their rate.")
+        var fullSpeed = false
+
         func run() throws {
             let client = try ClientConfiguration.ofCommand("client", cluster: cluster)
             let earlier = try base.map { try Backup(at: $0).store }
@@ -54,6 +57,7 @@ struct BackupCommand: ParsableCommand {
                     logger.warning("the backup tries again", metadata: ["reason": "\(reason)"])
                 }
             }
+            copy.rests = !fullSpeed
             do {
                 defer { line.clear() }
                 try copy.run()
