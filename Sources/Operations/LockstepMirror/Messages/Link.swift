@@ -14,8 +14,9 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     private let channels: any Transport
     private var heardAt = now()
     private var unsent = PartQueue<[UInt8]>(partBytesMax: partBytes)
-    /// The bytes that wait for room in the channel.
-    private(set) var unsentBytes = 0
+    /// The bytes of all batches in each direction. The difference between the two ends is the bytes in all buffers on the way.
+    private(set) var bytesSent = 0
+    private(set) var bytesReceived = 0
     /// The received parts of the batch that is arriving.
     private var received: [UInt8] = []
 
@@ -37,14 +38,13 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
         // The connection ends, so that no later message arrives without these messages.
         guard let bytes = try? WireWriter.bytes(of: messages) else { return close() }
         unsent.append(bytes, cutting: bytes.indices)
-        unsentBytes += bytes.count
+        bytesSent += bytes.count
         flush()
     }
 
     /// Sends as many parts as there is room for.
     func flush() {
         while channels.hasRoom(channel), let part = unsent.popPart() {
-            unsentBytes -= part.range.count
             var bytes = Array(part.message[part.range])
             bytes.append(part.isLast ? Self.ends : Self.continues)
             channels.send(bytes, with: nil, on: channel)
@@ -55,6 +55,7 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     func receive(_ part: [UInt8]) -> [Incoming] {
         heardAt = now()
         received += part.dropLast()
+        bytesReceived += part.dropLast().count
         if part.last == Self.continues, received.count <= Self.batchBytesMax { return [] }
         guard let messages: [Incoming] = try? WireReader.value(in: exchange(&received, with: [])) else {
             close()

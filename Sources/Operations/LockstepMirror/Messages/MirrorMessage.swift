@@ -12,7 +12,7 @@ enum MirrorMessage: Codable, Sendable {
     /// Opens a second connection, on which no entries can delay a request for a lease.
     case helloForLeases(Greeting)
     /// Asks for a report, and for the entries that have been committed.
-    case poll(round: UInt64, Lag)
+    case poll(round: UInt64, Lag, bytesReceived: Int)
     /// Asks for a group's entries after the end of an outline, or from a snapshot on if there is no outline.
     case follow(StreamID, group: String, LogOutline?)
     /// Ends a stream.

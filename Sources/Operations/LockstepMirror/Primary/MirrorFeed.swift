@@ -230,9 +230,9 @@ final class MirrorFeed {
         switch message {
         case .hello, .helloForLeases:
             mirror.link.close()
-        case .poll(let round, let lag):
+        case .poll(let round, let lag, let bytesReceived):
             mirror.unansweredRound = round
-            try note(lag, of: mirror)
+            try note(lag, of: mirror, bytesInFlight: mirror.link.bytesSent - max(0, bytesReceived))
         case .follow(let stream, let group, let outline):
             mirror.shipper.follow(group, after: outline, as: stream)
         case .unfollow(let stream):
@@ -252,11 +252,11 @@ final class MirrorFeed {
     }
 
     /// Keeps the lag that the mirror has measured, for the node's status.
-    private func note(_ reportedLag: Lag, of mirror: Connection) throws {
+    private func note(_ reportedLag: Lag, of mirror: Connection, bytesInFlight: Int) throws {
         var lag = reportedLag
         // On a slow link the mirror does not know the backlog, because the report of it waits behind that backlog.
         if lag.exceeds(Timing.ordinaryLagMax) {
-            lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes + mirror.link.unsentBytes)
+            lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes + bytesInFlight)
         }
         if lag.isBelow(Timing.leaseTerm) { try keeper.changeRecord(at: now()) { $0.mirroredUntil = nil } }
         let bytesWritten = node.bytesWritten

@@ -22,7 +22,7 @@ extension Follower {
             let isSource = sources.contains(ObjectIdentifier(member))
             guard isSource || time >= member.lastPolledAt + Self.standbyPollInterval else { continue }
             member.lastPolledAt = time
-            member.enqueue(.poll(round: round, lag))
+            member.enqueue(.poll(round: round, lag, bytesReceived: member.link.bytesReceived))
         }
     }
 
