@@ -125,7 +125,8 @@ def test_the_sizing_page_has_the_metrics_of_rows_on_disk():
 def test_a_backup_links_the_intact_files_of_its_base():
     with DiskStore() as store:
         store.write_keys(range(100))
-        assert store.connect(0)("SAVE") == "OK"
+        # The backup may take any node as its source.
+        assert all(store.connect(node)("SAVE") == "OK" for node in NODES)
         store.back_up("first")
         os.truncate(max(store.path("first").glob("database-*"), key=os.path.getsize), 100)
         store.write_keys(range(100, 110))
