@@ -137,7 +137,7 @@ private struct RestartedNode {
         }
     }
 
-    /// Replaces a directory by a copy of another, as `lockstep log restore` makes it.
+    /// Replaces a directory by a copy of another, as `lockstep restore` makes it.
     func copy(_ source: String, to target: String) throws {
         try? FileManager.default.removeItem(atPath: "\(root)/\(target)")
         let store = try LogStore.open(LocalDisk("\(root)/\(source)"), .read)

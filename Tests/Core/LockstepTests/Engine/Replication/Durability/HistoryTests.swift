@@ -215,7 +215,7 @@ extension DurableCluster {
     /// Copies the directory of a running node.
     fileprivate func backUp(_ node: String) throws { try copy(node, to: "backup") { _ in } }
 
-    /// Ends all nodes, and replaces a node's directory as `lockstep log restore` does, with the same `--id` each time.
+    /// Ends all nodes, and replaces a node's directory as `lockstep restore` does, but with the same origin each time.
     fileprivate func restore(_ node: String) async throws {
         await crash()
         try FileManager.default.removeItem(atPath: directory(of: node))
