@@ -42,8 +42,14 @@ extension Disk {
 
     /// Throws unless the directory is missing or empty.
     package func checkIsUnused() throws(LogError) {
-        // Any error other than a missing directory comes again when the directory is used.
-        guard ((try? list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(path) }
+        let names: [String]
+        do {
+            names = try list()
+        } catch {
+            guard case .failed(_, _, errno: ENOENT) = error else { throw error }
+            return
+        }
+        guard names.allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(path) }
     }
 
     /// Returns a range of a file that begins at a block, as far as the file goes. The read leaves the cache as it is.

@@ -126,3 +126,11 @@ extension LogPosition {
         }
     }
 }
+
+extension [LogRecord] {
+    /// Appends the record that follows, as a part of the last record if possible.
+    package mutating func append(joining record: LogRecord) {
+        let isJoined = !isEmpty && self[count - 1].join(record)
+        if !isJoined { append(record) }
+    }
+}

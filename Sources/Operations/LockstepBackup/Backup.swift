@@ -19,7 +19,9 @@ package struct Backup {
         let shortest = manifest.groups.map { (start: $1.snapshots.first?.position.time ?? 0, group: $0) }.max {
             $0.start < $1.start
         }
-        let start = max(shortest?.start ?? 0, manifest.lastDeletionTime ?? 0)
+        let deletionTime = manifest.groups.values.compactMap(\.stored.formerDeletionTime).reduce(
+            manifest.lastDeletionTime ?? 0, max)
+        let start = max(shortest?.start ?? 0, deletionTime)
         shortestGroup = shortest?.start == start ? shortest?.group : nil
         moments = Timestamp(nanoseconds: min(start, time))...Timestamp(nanoseconds: time)
     }

@@ -55,7 +55,6 @@ package final class ClusterBackup {
 
     /// Blocks until the backup is verified and durable.
     package func run() throws {
-        try disk.checkIsUnused()
         var lastReason: String?
         while true {
             do {

@@ -8,9 +8,6 @@ package struct Restore {
     /// The history that each group gets.
     package private(set) var histories: [String: GroupHistory] = [:]
 
-    /// True if the program was upgraded after entries that the restored nodes will run again.
-    package private(set) var needsFormerRelease = false
-
     private let backup: Backup
     private let nodes: [String]
 
@@ -29,13 +26,23 @@ package struct Restore {
             if let time, whole.end.index > 0 {
                 try reader.rewind(to: time.nanoseconds)
                 if try reader.isCreated(after: time.nanoseconds) { continue }
-                if try reader.rewindRelease() { needsFormerRelease = true }
+                try reader.rewindRelease()
             }
             var history = reader.history
-            history.restore(as: origin, isComplete: manifest.incompleteGroups?.contains(group) != true)
+            history.restore(
+                as: origin, isComplete: manifest.incompleteGroups?.contains(group) != true,
+                afterDeletionAt: manifest.lastDeletionTime)
             if let promotions { history.stored.vote.promotions = promotions }
             histories[group] = history
         }
+    }
+
+    /// True if only the release of the restored moment can start the nodes.
+    package var needsFormerRelease: Bool { histories.values.contains { $0.stored.awaitsOwnRelease == true } }
+
+    /// Lets a later release run the restored entries.
+    package mutating func allowAnyRelease() {
+        for group in histories.keys { histories[group]?.stored.awaitsOwnRelease = nil }
     }
 
     /// The groups whose last signature was after the moment of the restore.
@@ -47,7 +54,6 @@ package struct Restore {
     package func fill(_ directory: DirectoryCopy, for owner: LogOwner) throws {
         var manifest = Manifest(owner: owner, identity: randomNumber())
         manifest.denials = backup.store.manifest.denials
-        manifest.lastDeletionTime = backup.store.manifest.lastDeletionTime
         try directory.fill(from: backup.store, as: manifest, coding: .wire, groups: Set(histories.keys)) {
             group, history in
             history = histories[group] ?? history

@@ -51,6 +51,14 @@ def wait_for_all_groups(store):
     shutil.rmtree(store.path("probe"))
 
 
+def replace_all_disks(store):
+    for node in store.nodes:
+        store.kill(node)
+        shutil.rmtree(store.path(node))
+        store.start_all()
+        until(lambda node=node: not re.search("proposed|voters|versions 0 to 0, 0", run_lockstep("log describe", store.path(node))))
+
+
 def start_after_restore(store, *arguments):
     store.restore(*arguments)
     store.start_all()
@@ -93,11 +101,7 @@ def test_the_window_outlasts_deletions_snapshots_and_all_disks(options):
         before = moment()
         call("FLUSHALL")
         replace_snapshots(call)
-        for node in store.nodes:
-            store.kill(node)
-            shutil.rmtree(store.path(node))
-            store.start_all()
-            until(lambda node=node: not re.search("proposed|voters|versions 0 to 0, 0", run_lockstep("log describe", store.path(node))))
+        replace_all_disks(store)
         store.back_up("backup")
         assert start_after_restore(store, "backup", "--until", before)("MGET", "precious", "changes") == [b"1", b"3"]
 
@@ -208,6 +212,31 @@ def test_one_clock_that_is_ahead_changes_neither_the_window_nor_the_reads():
         wrong = store.connect(0)
         assert wrong("KEYS", "l*") == [b"lease"] and wrong("TTL", "lease") > 0
         assert re.search(r'store/0"\s+history +versions 0 ', run_lockstep("log describe", store.path(0)))
+
+
+def test_a_node_that_starts_alone_with_a_clock_that_is_ahead_keeps_its_window():
+    with ClockStore([0, 0, 0]) as store:
+        replace_snapshots(store.connect(0))
+        store.kill(*store.nodes)
+        store.seconds_ahead[0] = 7200
+        store.start(0)
+        time.sleep(3)
+        store.start_all()
+        assert re.search(r'store/0"\s+history +versions 0 ', run_lockstep("log describe", store.path(0)))
+
+
+def test_a_restored_cluster_remembers_a_deletion_after_all_its_disks_were_replaced():
+    with WindowStore() as store:
+        wait_for_all_groups(store)
+        before = moment()
+        run_lockstep("group delete files --cluster", store.cluster)
+        store.back_up("first")
+        start_after_restore(store, "first")
+        wait_for_all_groups(store)
+        replace_all_disks(store)
+        store.back_up("second")
+        with refused("a group was deleted"):
+            store.restore("second", "--until", before)
 
 
 def test_one_clock_that_is_behind_does_not_hide_a_deletion():

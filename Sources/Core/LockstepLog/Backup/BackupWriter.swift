@@ -146,7 +146,7 @@ package final class BackupWriter {
             reader.history = history
             reader.history.extents.sort { $0.end < $1.end }
             do {
-                try reader.rewind(to: time, upTo: indices[group] ?? 0)
+                try reader.cut(at: time, upTo: indices[group] ?? 0)
                 damage[group] = try reader.findDamage().first
                 histories[group] = reader.history
             } catch LogError.damaged(let path, let reason) {
@@ -249,9 +249,7 @@ package final class BackupWriter {
                 guard whole.end.index > run.entries.lowerBound, whole.start.index < run.entries.upperBound else {
                     continue
                 }
-                let record = whole.clamped(from: run.entries.lowerBound, to: run.entries.upperBound)
-                let isJoined = !joined.isEmpty && joined[joined.count - 1].join(record)
-                if !isJoined { joined.append(record) }
+                joined.append(joining: whole.clamped(from: run.entries.lowerBound, to: run.entries.upperBound))
             }
             if joined.last?.end.index != run.entries.upperBound {
                 damage[run.group] = .damaged(segment.file, "a batch fails its checksum")

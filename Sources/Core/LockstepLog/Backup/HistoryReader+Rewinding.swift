@@ -1,22 +1,39 @@
 extension HistoryReader {
-    /// Shortens ``history`` to the entries up to a time and an index. No file changes.
+    /// Shortens ``history`` to the cut of a backup, which keeps all views up to an index. No file changes.
     ///
-    /// - Parameters:
-    ///   - time: Nanoseconds since 1970.
-    ///   - index: The end of a backup, which keeps all views up to there. Nil also removes the views after the time.
-    package mutating func rewind(to time: Int64, upTo index: UInt64? = nil) throws {
-        guard let last = history.lastSnapshot(until: time, upTo: index ?? .max)?.position else {
+    /// - Parameter time: The time of the last updates that stay, in nanoseconds since 1970.
+    mutating func cut(at time: Int64, upTo index: UInt64) throws {
+        let (last, next) = try snapshots(around: time, upTo: index)
+        try truncate(from: last, upTo: min(index, next.index)) { _, position in position.time <= time }
+    }
+
+    /// Shortens ``history`` to the updates and the views up to a time, in nanoseconds since 1970. No file changes.
+    package mutating func rewind(to time: Int64) throws {
+        let (last, next) = try snapshots(around: time, upTo: .max)
+        // A snapshot has the time of its last update, so views of a later time may precede it.
+        let start = history.lastSnapshot(until: last.time - 1) ?? history.snapshots[0]
+        try truncate(from: start.position, upTo: next.index) { entry, position in
+            // A view that the actor does not hear of leaves the time of the log as it is, but may raise the level.
+            let isLaterView = entry.kind == .view && position.index > 1 && entry.time > time
+            return position.time <= time && !isLaterView
+        }
+    }
+
+    /// Returns the position of the last snapshot up to a time and an index, and that of the next snapshot or of the end.
+    private func snapshots(around time: Int64, upTo index: UInt64) throws -> (last: LogPosition, next: LogPosition) {
+        guard let last = history.lastSnapshot(until: time, upTo: index)?.position else {
             throw LogError.damaged("\(disk.path)/manifest-a", "a history has no snapshot before its cut")
         }
-        // A snapshot has the time of its last update, so views of a later time may precede it.
-        var end = index == nil ? (history.lastSnapshot(until: last.time - 1) ?? history.snapshots[0]).position : last
-        let next = history.snapshots.first { $0.position.index > last.index }?.position ?? history.end
-        try forEachRecord(from: end.index, to: min(index ?? .max, next.index)) { record in
-            record.forEach { entry, position in
-                // A view that the actor does not hear of leaves the time of the log as it is, but may raise the level.
-                let canEndCut = entry.kind != .view || position.index == 1 || index != nil || entry.time <= time
-                if position.time <= time, canEndCut { end = position }
-            }
+        return (last, history.snapshots.first { $0.position.index > last.index }?.position ?? history.end)
+    }
+
+    /// Ends the history with the last entry of a range that stays, or else at the start of that range.
+    private mutating func truncate(from start: LogPosition, upTo index: UInt64, stays: (LogEntry, LogPosition) -> Bool)
+        throws
+    {
+        var end = start
+        try forEachRecord(from: start.index, to: index) { record in
+            record.forEach { entry, position in if stays(entry, position) { end = position } }
         }
         history.truncate(to: end)
     }

@@ -43,6 +43,12 @@ struct RestoreCommand: ParsableCommand {
             valueName: "count"))
     var promotions: Int?
 
+    @Flag(
+        help:
+            "Let a later release start from a moment before its upgrade. That release must treat the former updates as they were treated then."
+    )
+    var anyRelease = false
+
     /// The time of the last updates that stay.
     private var moment: Timestamp? { until.map { $0 + .nanoseconds(-1) } }
 
@@ -59,7 +65,8 @@ struct RestoreCommand: ParsableCommand {
         for name in names { try ValidationError.check(nodeName: name) }
         try LocalDisk(to).checkIsUnused()
         try checkTime(in: source)
-        let restore = try Restore(source, until: moment, for: names, promotions: promotions)
+        var restore = try Restore(source, until: moment, for: names, promotions: promotions)
+        if anyRelease { restore.allowAnyRelease() }
         guard !restore.histories.isEmpty else {
             throw ProgramFailure("The cluster had no durable group at that time. Check --until.")
         }
@@ -86,7 +93,7 @@ struct RestoreCommand: ParsableCommand {
         }
         if restore.needsFormerRelease {
             Terminal.writeLine(
-                "The program was upgraded since. Start the release that ran at that moment, because a later release may give its updates other results. Then upgrade again."
+                "The program was upgraded since. Start the release that ran at that moment, and then upgrade again. Other releases refuse these directories, unless you restore with --any-release."
             )
         }
         Terminal.write(source.store.manifest.gaps)

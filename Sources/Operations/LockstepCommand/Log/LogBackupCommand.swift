@@ -11,7 +11,7 @@ struct LogBackupCommand: ParsableCommand {
         abstract:
             "Back up a single data directory, for example while its cluster cannot run. Otherwise use 'lockstep backup'.",
         discussion: """
-            The backup contains every answered update of each group of which the node is a holder, that is, a voting \
+            The backup contains every answered update of each group of which the node is still a holder, that is, a voting \
             replica with the state. Until the whole backup is verified and on disk, it contains a file named \
             'unfinished'.
 
@@ -56,7 +56,9 @@ struct LogBackupCommand: ParsableCommand {
             Terminal.write("The backup in \"\(to)\" is incomplete.\n\(backup.summary)\(backup.gaps)")
             throw ProgramExit(code: 2)
         }
-        Terminal.write("The backup in \"\(to)\" is complete and verified.\n\(backup.summary)")
+        Terminal.write(
+            "The backup in \"\(to)\" is verified. If other members have gone on without \"\(owner.node)\", it lacks their later updates.\n\(backup.summary)"
+        )
     }
 
     /// Copies again as long as each attempt finds other damage, because a running node has freed another file. Real damage

@@ -209,8 +209,7 @@ final class LogShipper {
         var records: [LogRecord] = []
         var bytes = 0
         func add(_ record: LogRecord) {
-            let isJoined = !records.isEmpty && records[records.count - 1].join(record)
-            if !isJoined { records.append(record) }
+            records.append(joining: record)
             bytes += record.bytes.count
             cursor.index = record.end.index
         }

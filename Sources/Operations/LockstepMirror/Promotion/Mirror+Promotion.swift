@@ -73,9 +73,9 @@ extension Mirror {
         try directory.store.change { manifest in
             manifest.owner = owner
             manifest.mirroring = record
-            manifest.groups = cut.mapValues { history in
+            manifest.groups = cut.mapValues { [deletionTime = manifest.lastDeletionTime] history in
                 var history = history
-                history.restore(as: origin)
+                history.restore(as: origin, afterDeletionAt: deletionTime)
                 history.stored.vote.promotions = promotions
                 return history
             }

@@ -105,7 +105,7 @@ struct LogCommandTests {
         try spare.apply([("notes", { @Sendable in $0.stored = stored })])
         spare.close()
         let lines = try await logs.expect("backup @b --to @backup", code: 2, says: "Use a backup of a for it.")
-        #expect(!lines.joined().contains("complete and verified"))
+        #expect(!lines.joined().contains("is verified"))
         try await logs.expect("restore @backup --to @new", says: "has no state of \"notes\"")
     }
 

@@ -17,6 +17,9 @@ public enum DeferredWork: Sendable {
         }
     }
 
+    /// The count from which a due timer that may add such work waits. It is above ``limit``, so that new calls cannot starve the timers.
+    var limitOfTimers: Int { limit + limit / 2 }
+
     /// The count from which no more work is kept. The room above ``limit`` is for the code that cannot be refused: an update that
     /// has begun, a timer, or a handler.
     var capacity: Int { 2 * limit }

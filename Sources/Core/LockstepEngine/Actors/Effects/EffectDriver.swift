@@ -1,3 +1,4 @@
+import DequeModule
 import LockstepFabric
 import Logging
 
@@ -24,6 +25,13 @@ package final class EffectDriver {
     /// The methods that were allowed when timers began to wait for disk space; nil if no timer waits for that.
     private var methodsAtFullDisk: Set<UInt32>?
     private static let diskCheckInterval = Duration.milliseconds(100)
+    /// The due timers that wait for room in the outbox, oldest first.
+    private var heldTimers: [DeferredWork: Deque<EffectID.Place>] = [:]
+    /// The time at which the next of those timers may be proposed, on the monotonic clock.
+    private var nextReleaseAt: Int64 = 0
+    /// The pace of those proposals. If all timers were proposed at once, most of them would only return to the queue.
+    private static let timersPerRelease = 1024
+    private static let releaseInterval = Duration.milliseconds(20)
 
     package init(
         queue: SendQueue, worker: EffectWorker, tasks: PollerTasks, loggedArguments: LoggedArguments = LoggedArguments()
@@ -51,8 +59,29 @@ package final class EffectDriver {
             methodsAtFullDisk = nil
             effects.timers.proposeAgain()
         }
-        let next = driveTimers(&effects)
+        if !heldTimers.isEmpty, now() >= nextReleaseAt { releaseTimers(&effects) }
+        var next = driveTimers(&effects)
+        if !heldTimers.isEmpty { next = min(next ?? .max, nextReleaseAt) }
         return methodsAtFullDisk == nil ? next : min(next ?? .max, Self.diskCheckInterval.deadline)
+    }
+
+    /// Remembers a timer that has not run because the outbox is full. A member that takes over proposes all timers anyway.
+    func hold(timer place: EffectID.Place, untilRoomFor work: DeferredWork) {
+        guard runsEffects else { return }
+        if heldTimers.isEmpty { worker.logger.warning("timers wait until the outbox has room") }
+        heldTimers[work, default: []].append(place)
+    }
+
+    private func releaseTimers(_ effects: inout Effects) {
+        nextReleaseAt = Self.releaseInterval.deadline
+        for work in [DeferredWork.calls, .effects]
+        where effects.count(of: work) + Self.timersPerRelease <= work.limitOfTimers {
+            for _ in 0..<Self.timersPerRelease {
+                guard let place = heldTimers[work]?.popFirst() else { break }
+                effects.timers.proposeAgain(place)
+            }
+            if heldTimers[work]?.isEmpty == true { heldTimers[work] = nil }
+        }
     }
 
     private func driveTimers(_ effects: inout Effects) -> Int64? {
@@ -109,6 +138,7 @@ package final class EffectDriver {
     func stop() {
         for (_, task) in begun.values.sorted(by: { $0.number < $1.number }) { task.cancel() }
         begun = [:]
+        heldTimers = [:]
         effectTasks.take()?.stop()
     }
 

@@ -12,6 +12,14 @@ struct Effects {
     /// True if no timer is pending, no session can end, and no effect waits to begin.
     var isIdle: Bool { timers.count == 0 && sessions.count == 0 && !outbox.hasNews }
 
+    func count(of work: DeferredWork) -> Int {
+        switch work {
+        case .timers: timers.count
+        case .calls: outbox.callCount
+        case .effects: outbox.count - outbox.callCount
+        }
+    }
+
     func hash(into hasher: inout StateHasher) {
         timers.hash(into: &hasher)
         outbox.hash(into: &hasher)

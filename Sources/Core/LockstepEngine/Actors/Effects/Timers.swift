@@ -69,6 +69,12 @@ struct Timers {
         return pending.remove(place)
     }
 
+    /// Makes a timer pending again that was taken and has not run.
+    mutating func putBack(_ timer: Timer, at place: EffectID.Place) {
+        pending.add(timer, at: place)
+        dues[place] = now()
+    }
+
     // MARK: - Proposing
 
     /// Returns the due time of the next timer that was not proposed here, on the monotonic clock.
@@ -85,6 +91,11 @@ struct Timers {
 
     /// Forgets earlier proposals, which may have been lost.
     mutating func proposeAgain() { alarms = Heap(dues.map { Alarm(due: $0.value, place: $0.key) }) }
+
+    /// Forgets the earlier proposal of one timer.
+    mutating func proposeAgain(_ place: EffectID.Place) {
+        if let due = dues[place] { alarms.insert(Alarm(due: due, place: place)) }
+    }
 
     private mutating func nextAlarm() -> Alarm? {
         while let alarm = alarms.min {

@@ -53,6 +53,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var leftCount = 0
         /// The first error that has kept the running method from leaving work.
         var leaveFailure: (any Error)?
+        /// The work for whose room the running timer has to wait.
+        var awaitedRoom: DeferredWork?
         /// True inside ``LockstepSystem/checkingLimits(_:)``.
         var isCheckingLimits = false
         weak var effectOwner: (any EffectOwner)?
@@ -310,11 +312,8 @@ public final class LockstepSystem: DistributedActorSystem {
     // MARK: - Work that cannot be left
 
     private func count(of work: DeferredWork) -> Int {
-        switch work {
-        case .timers: running.value.effects.timers.count
-        case .calls: running.value.effects.outbox.callCount + (effectOwner?.heldCalls ?? 0)
-        case .effects: running.value.effects.outbox.count - running.value.effects.outbox.callCount
-        }
+        let heldCalls = work == .calls ? effectOwner?.heldCalls ?? 0 : 0
+        return running.value.effects.count(of: work) + heldCalls
     }
 
     /// True while the replica runs entries of Lockstep 0.1.0, in which a request at a limit threw in the middle of its method.
@@ -332,13 +331,21 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Returns the error with which a method that may leave `work` is refused; nil if the method may run.
     func refusal(ofMethodLeaving work: DeferredWork) -> LockstepError? {
-        // A timer has no caller that could try again.
-        if case .timer = origin { return nil }
         let count = count(of: work)
+        if case .timer = origin {
+            // Only timers that run make room for timers. A shard holds back the timers of its keys itself.
+            let canWait = work != .timers && effectOwner == nil && !runsFormerLog
+            guard canWait, count >= work.limitOfTimers else { return nil }
+            running.value.awaitedRoom = work
+            return work.refusal(at: count)
+        }
         guard count >= work.limit else { return nil }
         noteLimit()
         return work.refusal(at: count)
     }
+
+    /// Returns the work for whose lack of room the last timer has not run, and forgets that work.
+    func takeAwaitedRoom() -> DeferredWork? { running.value.awaitedRoom.take() }
 
     /// Throws ``LockstepError/Code/outboxFull`` unless the running update may leave one more piece of work.
     package func checkRoom(for work: DeferredWork) throws(LockstepError) {

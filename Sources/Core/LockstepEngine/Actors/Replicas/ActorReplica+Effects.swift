@@ -60,6 +60,10 @@ extension ActorReplica {
             var delivery = Delivery(header, payload, pending: outcome)
             actor.deliver(&delivery)
         }
+        if let work = system.takeAwaitedRoom() {
+            system.withEffects { $0.timers.putBack(timer, at: place) }
+            return driver.hold(timer: place, untilRoomFor: work)
+        }
         guard let failure = outcome.failure, !(failure is Redirection), driver.runsEffects else { return }
         logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
     }

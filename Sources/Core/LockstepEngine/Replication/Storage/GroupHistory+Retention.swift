@@ -13,12 +13,18 @@ extension GroupOptions.SnapshotPolicy.Retention {
 }
 
 extension NodeLog {
+    /// The time with which the node stamps updates, in nanoseconds since 1970.
+    var presentTime: Int64 { clock.withLock { $0?.nanoseconds } ?? Timestamp.present.nanoseconds }
+
     /// The times of the node's recovery window, in nanoseconds since 1970; nil if the node has none.
-    package var recoveryWindow: ClosedRange<Int64>? {
+    package var recoveryWindow: ClosedRange<Int64>? { recoveryWindow(endingBy: .max) }
+
+    /// Returns the recovery window as it was at a time, or the present window if that time has not come.
+    func recoveryWindow(endingBy time: Int64) -> ClosedRange<Int64>? {
         configuration.recoveryWindow.map { length in
             // A clock that has not been compared may be far ahead, and must free nothing.
-            let present = clock.withLock { $0.flatMap { $0.isCompared ? $0.nanoseconds : nil } } ?? 0
-            return present - length.nanoseconds...present
+            let end = clock.withLock { $0?.isCompared } == true ? min(time, presentTime) : 0
+            return end - length.nanoseconds...end
         }
     }
 }

@@ -143,7 +143,8 @@ package final class GroupLog: Sendable {
 
     private func prune() throws {
         let history = reader.history
-        let window = node.recoveryWindow
+        // The node may still be alone with a wrong clock. The times in the log were those of the cluster.
+        let window = node.recoveryWindow(endingBy: history.end.time)
         guard state.withLock({ $0.intact == nil }),
             history.oldestSnapshot(in: policy.retention, or: window) != history.snapshots.first
         else { return }
@@ -182,7 +183,7 @@ package final class GroupLog: Sendable {
             node.logger.warning(
                 "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
         }
-        stored.noteRelease(schema, build: build, after: history)
+        stored.noteRelease(schema, build: build, after: history, at: node.presentTime)
         // Without skips their term means nothing, and an unchanged history needs no write.
         if !skipped.isEmpty || !stored.skipped.isEmpty { stored.skip(only: skipped) }
         history.stored = stored
@@ -231,13 +232,14 @@ package final class GroupLog: Sendable {
     ///
     /// - Parameter isHolder: True if the log has all entries of the group, whatever it lacked before.
     func record(_ vote: Vote, isHolder: Bool, then done: @escaping @Sendable () -> Void) {
-        let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build] history in
+        let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build, node] history in
             var stored = history.stored
             stored.vote.merge(vote)
             if isHolder {
                 history.isDamaged = false
                 history.damagedFiles = nil
-                stored.noteRelease(schema, build: build, after: history)
+                stored.awaitsOwnRelease = nil
+                stored.noteRelease(schema, build: build, after: history, at: node.presentTime)
             }
             history.stored = stored
         }

@@ -3,9 +3,9 @@ import LockstepLog
 extension HistoryReader {
     /// Gives a history that was rewound the release and the level that it had at its new end.
     ///
-    /// - Returns: True if an earlier release than the last has run entries that a start will run again.
-    package mutating func rewindRelease() throws -> Bool {
-        guard let snapshot = history.snapshots.last else { return false }
+    /// If an earlier release than the last has run entries that a start will run again, other releases refuse the history.
+    package mutating func rewindRelease() throws {
+        guard let snapshot = history.snapshots.last else { return }
         var stored = history.stored
         let isOfFormerRelease = stored.formerReleases?.contains { $0.end > snapshot.position.index } == true
         stored.rewindRelease(to: history.end.index)
@@ -16,7 +16,7 @@ extension HistoryReader {
             }
         }
         if let view { stored.vote.level = view.level }
+        if isOfFormerRelease { stored.awaitsOwnRelease = true }
         history.stored = stored
-        return isOfFormerRelease
     }
 }

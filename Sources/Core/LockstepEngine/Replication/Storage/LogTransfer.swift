@@ -39,10 +39,12 @@ private struct LogSender: Codable {
     /// The identities of the receiver's files that this transfer leaves out.
     let reusedFiles: Set<UInt64>?
     let formerReleases: [StoredGroup.FormerRelease]?
+    let formerDeletionTime: Int64?
 
     /// Marks a history as continuing the sender's history.
     func pass(to history: inout GroupHistory, of log: GroupLog) {
         log.adopt(&history, skipping: skipped)
+        if let formerDeletionTime { history.stored.formerDeletionTime = formerDeletionTime }
         // The receiver may have been away at the upgrade, and then does not know where the former release has ended.
         if build == log.build, let formerReleases { history.stored.formerReleases = formerReleases }
     }
@@ -142,7 +144,8 @@ extension GroupLog {
             try $0.write(
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
-                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: history.stored.formerReleases))
+                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: history.stored.formerReleases,
+                    formerDeletionTime: history.stored.formerDeletionTime))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }

@@ -22,6 +22,15 @@ package struct ReleaseCheck {
     package mutating func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws
         -> [LogError]
     {
+        guard stored.awaitsOwnRelease != true else {
+            throw LockstepError(
+                .schemaMismatch,
+                """
+                "\(group)" was restored to a moment at which another release ran, and this release may give the last updates other results. \
+                Nothing was changed. Start the release of that moment, and then upgrade. If both releases treat those updates alike, you can \
+                instead restore again with --any-release.
+                """)
+        }
         if let former = stored.schema,
             let difference = schema.difference(fromDisk: former)
         {

@@ -100,6 +100,11 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     private var lastUpgrade: Upgrade?
     /// The earlier releases that have written parts of the kept history, oldest first; nil if there are none.
     var formerReleases: [FormerRelease]?
+    /// True from a restore to before an upgrade until the release of that moment has run the restored entries; otherwise nil.
+    package var awaitsOwnRelease: Bool?
+    /// The time of the last deletion of any group before this history was restored or promoted, in nanoseconds since 1970.
+    /// The new cluster has no other record of that deletion.
+    package internal(set) var formerDeletionTime: Int64?
 
     /// A release that has hosted the group up to an index. A restore to that time needs that release.
     struct FormerRelease: Sendable, Hashable, Codable {
@@ -125,6 +130,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade, formerReleases
+        case awaitsOwnRelease, formerDeletionTime
         case encodedSchema = "schema"
     }
 
@@ -138,11 +144,11 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     }
 
     /// Records the release that hosts the group from the end of a history on.
-    mutating func noteRelease(_ schema: ActorSchema, build: UInt64, after history: GroupHistory) {
+    mutating func noteRelease(_ schema: ActorSchema, build: UInt64, after history: GroupHistory, at time: Int64) {
         if encodedSchema != nil, build != self.build {
             lastUpgrade = Upgrade(verdict: vote.verdict?.id)
             let former = FormerRelease(
-                end: history.end.index, time: Timestamp.present.nanoseconds, build: self.build,
+                end: history.end.index, time: time, build: self.build,
                 schema: self.schema == schema ? nil : encodedSchema)
             let start = history.snapshots.first?.position.index ?? 0
             formerReleases = ((formerReleases ?? []).filter { $0.end >= start } + [former]).suffix(
@@ -213,8 +219,13 @@ extension GroupHistory {
 
     /// Makes the copy of a history the beginning of a new one, which has no holders yet.
     ///
-    /// - Parameter isComplete: False if the copy's node was no holder, so that the copy may lack answered updates.
-    package mutating func restore(as origin: UInt64, isComplete: Bool = true) {
+    /// - Parameters:
+    ///   - isComplete: False if the copy's node was no holder, so that the copy may lack answered updates.
+    ///   - deletionTime: The ``Manifest/lastDeletionTime`` of the copy.
+    package mutating func restore(
+        as origin: UInt64, isComplete: Bool = true, afterDeletionAt deletionTime: Int64? = nil
+    ) {
+        if let deletionTime { stored.formerDeletionTime = deletionTime }
         let origin = end.index > 0 ? origin : 0
         stored.restore(as: origin, isComplete: isComplete)
     }

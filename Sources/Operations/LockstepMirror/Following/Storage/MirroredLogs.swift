@@ -205,8 +205,9 @@ final class MirroredLogs {
         if !cutFinder.awaitsDeletion {
             for group in deletedGroups {
                 directory.change {
+                    // No member has compared the clock of this host, which may be behind.
+                    $0.lastDeletionTime = $0.groups.values.map(\.end.time).reduce(Timestamp.present.nanoseconds, max)
                     $0.groups[group] = nil
-                    $0.lastDeletionTime = Timestamp.present.nanoseconds
                 }
             }
             deletedGroups = []

@@ -1,4 +1,5 @@
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import Lockstep
@@ -79,6 +80,38 @@ struct EffectLimitTests {
             _ = try await mail.sendLater(2, inSeconds: 0)
             while try await mail.group.status().timers > 0 { try await Task.sleep(for: .milliseconds(1)) }
             #expect(try await mail.group.status().outbox == Outbox.effectsMax + 3)
+        }
+    }
+
+    @Test("Timers wait while their effects' target is down, and lose no effect", arguments: [false, true])
+    func timersWaitForRoom(failsOver: Bool) async throws {
+        final class Target: Sendable {
+            let isUp = Atomic(false)
+            let performed = Mutex<Set<EffectID>>([])
+        }
+        let target = Target()
+        let perform: @Sendable (Mailroom.Effect, EffectID) async throws -> Void = { _, id in
+            while !target.isUp.load(ordering: .relaxed) { try await Task.sleep(for: .seconds(1)) }
+            target.performed.withLock { _ = $0.insert(id) }
+        }
+        try await withCluster(of: failsOver ? 2 : 1) { nodes in
+            async let first = nodes[0].host("mail", performing: perform) { Mailroom(actorSystem: $0) }
+            let second = try await nodes.dropFirst().first?.host("mail", performing: perform) {
+                Mailroom(actorSystem: $0)
+            }
+            let oldest = try await first
+            let mail = second ?? oldest
+            for _ in 0..<18 { _ = try await mail.sendLater(Self.part, inSeconds: 0) }
+            while try await mail.group.status().timers > 6 { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(try await mail.requestCount == DeferredWork.effects.limitOfTimers)
+            if failsOver { await nodes[0].leave() }
+
+            target.isUp.store(true, ordering: .relaxed)
+            while case let status = try await mail.group.status(), status.timers + status.outbox > 0 {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            #expect(try await mail.requestCount == 18 * Self.part)
+            #expect(target.performed.withLock(\.count) == 18 * Self.part)
         }
     }
 

@@ -156,7 +156,7 @@ struct UpgradeTests {
 }
 
 extension UpgradeTests {
-    @Test("A history that is rewound to before an upgrade starts with the former release")
+    @Test("A history that is rewound to before an upgrade starts only with the former release")
     func rewindsTheRelease() async throws {
         try await DurableCluster.with { cluster in
             try await cluster.startFirst().receive(Order(dozens: 1))
@@ -169,11 +169,18 @@ extension UpgradeTests {
             let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
             var reader = store.reader(of: "shop")
             try reader.rewind(to: moment.nanoseconds)
-            #expect(try reader.rewindRelease())
+            try reader.rewindRelease()
             reader.history.restore(as: 7)
             try store.change { $0.groups["shop"] = reader.history }
             store.close()
+            let error = await #expect(throws: LockstepError.self) {
+                try await cluster.startShop { Second.Shop(actorSystem: $0) }
+            }
+            #expect(error?.message.contains("--any-release") == true)
+            await cluster.crash()
             #expect(try await cluster.startFirst().stock() == 12)
+            await cluster.crash()
+            try await cluster.startShop { Second.Shop(actorSystem: $0) }.ship(5)
         }
     }
 }
