@@ -336,7 +336,7 @@ final class MirrorFeed {
 
     /// Returns the status of each group. A group on this node's disk is dormant unless the survey says otherwise.
     private func logStatuses(in survey: LogSurvey) -> [String: LogStatus] {
-        var groups = node.manifest.groups.mapValues { history in
+        var groups = node.manifest.groups.filter { !survey.expected.contains($0.key) }.mapValues { history in
             LogStatus.dormant(origin: history.stored.vote.origin, version: history.end.version)
         }
         for group in survey.expected {

@@ -24,9 +24,9 @@ extension Incarnation {
         let awaited = catalogue.complete.contains(view.me.incarnation) ? [] : Array(manifest.groups.keys)
         // A new group that waits for the other members to host it has no entries.
         let begun = Set(origins.keys).union(awaited).filter { name in
-            let agreedOrigin = origins[name] ?? 0
-            let storedOrigin = manifest.groups[name]?.stored.vote.origin ?? 0
-            return agreedOrigin != 0 || storedOrigin != 0
+            // A mirror asks many times a second, so the metadata of a running group is not decoded.
+            if let agreedOrigin = origins[name], agreedOrigin != 0 { return true }
+            return manifest.groups[name].map { $0.stored.vote.origin != 0 } ?? false
         }
         let survey = LogSurvey(
             expected: begun,
