@@ -19,6 +19,8 @@ import lockstep
 from harness.resp import Connection, Error
 from soak.region import MEMORY_LIMIT_MIB, MOUNTS, NODES, PASSWORD
 
+ARCHIVE_FILES = MEMORY_LIMIT_MIB * 4 // 3
+
 
 @contextlib.contextmanager
 def outage(*kinds):
@@ -130,14 +132,17 @@ def files(region):
             assert error.errno in (errno.EIO, errno.ESTALE), error
 
 
-def archive(region):
-    """Files that are larger than a node's memory together are written once, and then read at random."""
-    count = MEMORY_LIMIT_MIB * 4 // 3
-    for number in range(count):
+def write_archive():
+    """Writes files that are larger than a node's memory together."""
+    for number in range(ARCHIVE_FILES):
         Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
+
+
+def archive(region):
+    """The files of the archive are read at random."""
     while True:
         time.sleep(0.5)
-        number = random.randrange(count)
+        number = random.randrange(ARCHIVE_FILES)
         try:
             assert Path(MOUNTS[1], f"archive-{number}").read_bytes() == random.Random(number).randbytes(1 << 20), number
             yield

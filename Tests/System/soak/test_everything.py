@@ -18,7 +18,7 @@ import pytest
 from harness.faults import false_clock, full_disk, lossy_link, narrow_link, slow_disk, throttled_process
 from harness.processes import run, run_lockstep
 from harness.waiting import until
-from soak.loads import LOADS
+from soak.loads import LOADS, write_archive
 from soak.region import COMMAND_SECONDS, NODES, RECOVERY_SECONDS, Region, identity
 
 pytestmark = pytest.mark.isolated
@@ -179,6 +179,7 @@ class Soak:
 
     def run(self, seconds):
         self.region.heal()
+        write_archive()
         for load in LOADS:
             threading.Thread(target=self.drive, args=[load], daemon=True).start()
         self.wait_for_loads()
