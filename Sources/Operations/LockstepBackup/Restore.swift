@@ -26,7 +26,7 @@ package struct Restore {
             if let time, whole.end.index > 0 {
                 try reader.rewind(to: time.nanoseconds)
                 if try reader.isCreated(after: time.nanoseconds) { continue }
-                try reader.rewindRelease()
+                try reader.rewindRelease(to: time.nanoseconds)
             }
             var history = reader.history
             history.restore(

@@ -25,7 +25,7 @@ package final class EffectDriver {
     /// The methods that were allowed when timers began to wait for disk space; nil if no timer waits for that.
     private var methodsAtFullDisk: Set<UInt32>?
     private static let diskCheckInterval = Duration.milliseconds(100)
-    /// The due timers that wait for room in the outbox, oldest first.
+    /// The due timers that wait for room in the outbox, in the order of their last attempts.
     private var heldTimers: [DeferredWork: Deque<EffectID.Place>] = [:]
     /// The time at which the next of those timers may be proposed, on the monotonic clock.
     private var nextReleaseAt: Int64 = 0

@@ -98,8 +98,12 @@ extension DurableReplica {
         snapshotIfDue()
     }
 
-    /// True if the log after the last snapshot may hold the update that made the replicas differ. A replay could differ again.
-    var owesSnapshot: Bool { requiredVerdict != nil && snapshotVerdict != requiredVerdict }
+    /// True if a replay of the log after the last snapshot could give another state: that log may hold the update that made the replicas
+    /// differ, or restored updates that the next release must not run.
+    var owesSnapshot: Bool {
+        let lacksVerdict = requiredVerdict != nil && snapshotVerdict != requiredVerdict
+        return lacksVerdict || log.awaitsOwnRelease.load(ordering: .relaxed)
+    }
 
     /// Begins a snapshot if one is due or asked for, and none is being written.
     func snapshotIfDue() {
@@ -117,6 +121,7 @@ extension DurableReplica {
                     guard !session.hasEnded else { return }
                     // Also after a failure, which is logged: another attempt would fail too.
                     replica.snapshotVerdict = verdict
+                    log.awaitsOwnRelease.store(false, ordering: .relaxed)
                     for reply in replica.snapshotInProgress.take() ?? [] {
                         if let failure { reply.fail(failure) } else { reply.succeed(applied.version) }
                     }

@@ -31,6 +31,8 @@ package final class GroupLog: Sendable {
     let weighing = Mutex(Weighing())
     /// True if the replica should hand its state to ``weigh(_:at:writeSnapshot:)``.
     let wantsWeighing = Atomic(false)
+    /// True until the replica has tried to write the snapshot that ends ``StoredGroup/awaitsOwnRelease``.
+    let awaitsOwnRelease: Atomic<Bool>
     private let state: Mutex<State>
 
     /// The least nanoseconds before an early snapshot, and that pause as a multiple of the last encoding of the state in memory.
@@ -69,6 +71,7 @@ package final class GroupLog: Sendable {
         let stored = reader.history.stored
         try stored.checkSchema(of: group, in: node.store.disk.path)
         self.build = build
+        awaitsOwnRelease = Atomic(stored.awaitsOwnRelease == true)
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
         let former = isNewRelease ? stored.schema : nil
         formerSchema = former
@@ -238,7 +241,6 @@ package final class GroupLog: Sendable {
             if isHolder {
                 history.isDamaged = false
                 history.damagedFiles = nil
-                stored.awaitsOwnRelease = nil
                 stored.noteRelease(schema, build: build, after: history, at: node.presentTime)
             }
             history.stored = stored
@@ -359,6 +361,7 @@ package final class GroupLog: Sendable {
         let add: @Sendable (inout GroupHistory) -> Void = { history in
             history.add(file.snapshot)
             history.add(notes)
+            if history.stored.awaitsOwnRelease == true { history.stored.awaitsOwnRelease = nil }
             history.keep(retention, and: window, andEntriesAfter: held)
             if let verdict { history.stored.snapshotVerdict = verdict }
         }

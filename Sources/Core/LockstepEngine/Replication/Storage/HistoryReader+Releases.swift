@@ -1,14 +1,16 @@
 import LockstepLog
 
 extension HistoryReader {
-    /// Gives a history that was rewound the release and the level that it had at its new end.
+    /// Gives a history that was rewound the release and the level that it had at a time, in nanoseconds since 1970.
     ///
-    /// If an earlier release than the last has run entries that a start will run again, other releases refuse the history.
-    package mutating func rewindRelease() throws {
+    /// If that is a former release, and a start will run updates again, other releases refuse the history.
+    package mutating func rewindRelease(to time: Int64) throws {
         guard let snapshot = history.snapshots.last else { return }
         var stored = history.stored
-        let isOfFormerRelease = stored.formerReleases?.contains { $0.end > snapshot.position.index } == true
-        stored.rewindRelease(to: history.end.index)
+        stored.rewindRelease(to: history.end.index, at: time)
+        if stored.build != history.stored.build, history.end.version > snapshot.position.version {
+            stored.awaitsOwnRelease = true
+        }
         var view = try LoggedState(snapshot, in: self).header.view
         try forEachRecord(from: snapshot.position.index) { record in
             try record.forEach { entry, _ in
@@ -16,7 +18,6 @@ extension HistoryReader {
             }
         }
         if let view { stored.vote.level = view.level }
-        if isOfFormerRelease { stored.awaitsOwnRelease = true }
         history.stored = stored
     }
 }

@@ -40,11 +40,16 @@ private struct LogSender: Codable {
     let reusedFiles: Set<UInt64>?
     let formerReleases: [StoredGroup.FormerRelease]?
     let formerDeletionTime: Int64?
+    let awaitsOwnRelease: Bool?
 
     /// Marks a history as continuing the sender's history.
     func pass(to history: inout GroupHistory, of log: GroupLog) {
         log.adopt(&history, skipping: skipped)
         if let formerDeletionTime { history.stored.formerDeletionTime = formerDeletionTime }
+        if awaitsOwnRelease == true {
+            history.stored.awaitsOwnRelease = true
+            log.awaitsOwnRelease.store(true, ordering: .relaxed)
+        }
         // The receiver may have been away at the upgrade, and then does not know where the former release has ended.
         if build == log.build, let formerReleases { history.stored.formerReleases = formerReleases }
     }
@@ -145,7 +150,8 @@ extension GroupLog {
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
                     reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: history.stored.formerReleases,
-                    formerDeletionTime: history.stored.formerDeletionTime))
+                    formerDeletionTime: history.stored.formerDeletionTime,
+                    awaitsOwnRelease: history.stored.awaitsOwnRelease))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
@@ -180,6 +186,9 @@ extension LogSession {
         defer { chunks.finish() }
         let sender: LogSender = try chunks.read { try $0.read() }
         try log.checkMarks(against: sender.outline)
+        if sender.awaitsOwnRelease == true, sender.build != log.build {
+            throw LockstepError.awaitsOwnRelease(log.group)
+        }
         var part: LogTransfer = try chunks.read { try $0.read() }
         if let loadedEnd, part.startOfEntries != loadedEnd || sender.skipped != log.reader.history.stored.skipped {
             // The next transfer loads the replica anew.

@@ -22,15 +22,7 @@ package struct ReleaseCheck {
     package mutating func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws
         -> [LogError]
     {
-        guard stored.awaitsOwnRelease != true else {
-            throw LockstepError(
-                .schemaMismatch,
-                """
-                "\(group)" was restored to a moment at which another release ran, and this release may give the last updates other results. \
-                Nothing was changed. Start the release of that moment, and then upgrade. If both releases treat those updates alike, you can \
-                instead restore again with --any-release.
-                """)
-        }
+        if stored.awaitsOwnRelease == true { throw LockstepError.awaitsOwnRelease(group) }
         if let former = stored.schema,
             let difference = schema.difference(fromDisk: former)
         {
@@ -112,5 +104,17 @@ package struct ReleaseCheck {
             .schemaMismatch,
             "This release cannot read the log of \"\(group)\": \(reason). Nothing was changed. Run a release that can, or give the group another name."
         )
+    }
+}
+
+extension LockstepError {
+    static func awaitsOwnRelease(_ group: GroupID) -> LockstepError {
+        LockstepError(
+            .schemaMismatch,
+            """
+            "\(group)" was restored to a moment at which another release ran, and this release may give the last updates other results. \
+            Nothing was changed. Start the release of that moment, and then upgrade. If both releases treat those updates alike, you can \
+            instead restore again with --any-release.
+            """)
     }
 }

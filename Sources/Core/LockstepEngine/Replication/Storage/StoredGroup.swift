@@ -100,7 +100,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     private var lastUpgrade: Upgrade?
     /// The earlier releases that have written parts of the kept history, oldest first; nil if there are none.
     var formerReleases: [FormerRelease]?
-    /// True from a restore to before an upgrade until the release of that moment has run the restored entries; otherwise nil.
+    /// True from a restore to before an upgrade until the release of that moment has written a snapshot; otherwise nil.
     package var awaitsOwnRelease: Bool?
     /// The time of the last deletion of any group before this history was restored or promoted, in nanoseconds since 1970.
     /// The new cluster has no other record of that deletion.
@@ -134,9 +134,9 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         case encodedSchema = "schema"
     }
 
-    /// Goes back to the release that hosted the group at an index.
-    mutating func rewindRelease(to index: UInt64) {
-        while let former = formerReleases?.last, former.end >= index {
+    /// Goes back to the release that hosted the group at an index and a time.
+    mutating func rewindRelease(to index: UInt64, at time: Int64) {
+        while let former = formerReleases?.last, former.end >= index, former.time > time {
             formerReleases?.removeLast()
             build = former.build
             encodedSchema = former.schema ?? encodedSchema

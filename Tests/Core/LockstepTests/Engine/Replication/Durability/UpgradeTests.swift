@@ -169,7 +169,7 @@ extension UpgradeTests {
             let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
             var reader = store.reader(of: "shop")
             try reader.rewind(to: moment.nanoseconds)
-            try reader.rewindRelease()
+            try reader.rewindRelease(to: moment.nanoseconds)
             reader.history.restore(as: 7)
             try store.change { $0.groups["shop"] = reader.history }
             store.close()
@@ -179,13 +179,35 @@ extension UpgradeTests {
             #expect(error?.message.contains("--any-release") == true)
             await cluster.crash()
             #expect(try await cluster.startFirst().stock() == 12)
+            while try cluster.shopReader().history.stored.awaitsOwnRelease == true {
+                try await Task.sleep(for: .milliseconds(10))
+            }
             await cluster.crash()
+            #expect(try cluster.shopReader().history.snapshots.last?.position.version == reader.history.end.version)
             try await cluster.startShop { Second.Shop(actorSystem: $0) }.ship(5)
+        }
+    }
+
+    @Test("A history without updates since an upgrade keeps the new release when it is rewound to a later time")
+    func keepsTheRelease() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startFirst().receive(Order(dozens: 1))
+            await cluster.crash()
+            _ = try await cluster.startShop { Second.Shop(actorSystem: $0) }
+            await cluster.crash()
+            var reader = try cluster.shopReader()
+            let build = reader.history.stored.build
+            try reader.rewindRelease(to: Timestamp.present.nanoseconds)
+            #expect(reader.history.stored.build == build && reader.history.stored.awaitsOwnRelease == nil)
         }
     }
 }
 
 extension DurableCluster {
+    fileprivate func shopReader() throws -> HistoryReader {
+        try LogStore.open(LocalDisk(directory(of: "a")), .read).reader(of: "shop")
+    }
+
     fileprivate func startFirst() async throws -> First.Shop.Handle {
         try await startShop { First.Shop(actorSystem: $0) }
     }
