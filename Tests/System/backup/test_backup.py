@@ -6,6 +6,7 @@ import random
 import re
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 
@@ -17,6 +18,8 @@ from harness.store import Store
 from harness.waiting import repeating, until
 
 ACCOUNTS = range(40)
+# The type and the name of the ELF note, after which the ID follows.
+BUILD_ID_NOTE = b"\x03\0\0\0GNU\0"
 TRANSFER = "redis.call('decr', KEYS[1]) redis.call('incr', KEYS[2]) return redis.call('incr', KEYS[3])"
 
 
@@ -192,6 +195,48 @@ def test_a_restored_group_that_is_not_hosted_survives_the_loss_of_a_node():
         store.kill(0)
         store.back_up("second")
         assert 'Group "streams' in run_lockstep("log describe", store.path("second"))
+
+
+class UpgradedStore(WindowStore):
+    program = LOCKSTEP
+
+    def command(self, node):
+        return [self.program, *super().command(node)[1:]]
+
+    def use_next_release(self):
+        """Takes a copy of the command whose build ID differs."""
+        content = bytearray(Path(LOCKSTEP).read_bytes())
+        content[content.index(BUILD_ID_NOTE) + len(BUILD_ID_NOTE)] ^= 1
+        self.program = self.path("next-release")
+        self.program.write_bytes(content)
+        self.program.chmod(0o755)
+
+
+def test_a_moment_before_an_upgrade_needs_its_release_or_an_option():
+    with UpgradedStore() as store:
+        store.connect(0)("SET", "release", 1)
+        before = moment()
+        store.kill(*store.nodes)
+        store.use_next_release()
+        store.start_all()
+        store.connect(0)("SET", "release", 2)
+        store.back_up("backup")
+        assert start_after_restore(store, "backup", "--until", before, "--any-release")("GET", "release") == b"1"
+
+        store.restore("backup", "--until", before)
+        for node in store.nodes:
+            store.start(node)
+        until(lambda: any("--any-release" in process.output for process in store.processes.values()))
+        store.kill(*store.nodes)
+        store.program = LOCKSTEP
+        store.start_all()
+        wait_for_all_groups(store)
+
+        store.use_next_release()
+        for node in store.nodes:
+            store.kill(node)
+            store.start_all()
+            assert store.connect(node)("GET", "release") == b"1"
 
 
 class ClockStore(WindowStore):

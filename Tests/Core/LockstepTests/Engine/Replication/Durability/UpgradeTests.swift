@@ -196,9 +196,9 @@ extension UpgradeTests {
             _ = try await cluster.startShop { Second.Shop(actorSystem: $0) }
             await cluster.crash()
             var reader = try cluster.shopReader()
-            let build = reader.history.stored.build
+            let upgraded = reader.history.stored
             try reader.rewindRelease(to: Timestamp.present.nanoseconds)
-            #expect(reader.history.stored.build == build && reader.history.stored.awaitsOwnRelease == nil)
+            #expect(reader.history.stored == upgraded)
         }
     }
 }
