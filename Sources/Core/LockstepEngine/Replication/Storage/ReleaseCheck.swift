@@ -110,7 +110,7 @@ package struct ReleaseCheck {
 extension LockstepError {
     static func awaitsOwnRelease(_ group: GroupID) -> LockstepError {
         LockstepError(
-            .schemaMismatch,
+            .incompatible,
             """
             "\(group)" was restored to a moment at which another release ran, and this release may give the last updates other results. \
             Nothing was changed. Start the release of that moment, and then upgrade. If both releases treat those updates alike, you can \
