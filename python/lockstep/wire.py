@@ -83,6 +83,13 @@ class PlainCases(enum.Enum):
     """The base of a Swift enum that has neither associated nor raw values. Its values are the names of the cases."""
 
 
+@dataclasses.dataclass(frozen=True)
+class Some:
+    """A nil inside an optional that is not nil itself. For Swift's `Int??`, `None` is `nil`, and `Some(None)` is `.some(nil)`."""
+
+    wrapped: Some | None
+
+
 class DecodingError(ValueError):
     """Some bytes are not the encoding of a value of the expected type."""
 
@@ -193,7 +200,8 @@ class _Reader:
         if tag not in (_SOME, _ARRAY, _SET, _MAP) or depth > _DEPTH_MAX:
             raise DecodingError(f"No value begins with {tag:#x} here.")
         if tag == _SOME:
-            return self.read(depth + 1)
+            wrapped = self.read(depth + 1)
+            return Some(wrapped) if isinstance(wrapped, Some | None) else wrapped
         if tag == _ARRAY:
             return [self.read(depth + 1) for _ in range(self._varint())]
         entries, last = [], b""
@@ -271,7 +279,8 @@ def codec(annotation: Any) -> Codec:
         detail = arguments[1]
         return _integer(detail) if isinstance(detail, _Integer) else _float(32) if detail == 32 else codec(arguments[0])
     if origin in (typing.Union, types.UnionType):
-        return _optional(codec(next(each for each in arguments if each is not types.NoneType)))
+        wrapped = codec(next(each for each in arguments if each not in (types.NoneType, Some)))
+        return _nested_optional(wrapped) if Some in arguments else _optional(wrapped)
     if origin in (list, tuple):
         return _array(codec(arguments[0]), origin)
     if origin in (set, frozenset):
@@ -357,6 +366,22 @@ def _optional(wrapped: Codec) -> Codec:
         lambda output, value: output.append(_NIL) if value is None else wrapped.write(output, value),
         lambda plain: None if plain is None else wrapped.build(plain),
     )
+
+
+def _nested_optional(wrapped: Codec) -> Codec:
+    return Codec(
+        lambda output, value: _write_nil(output, value) if isinstance(value, Some | None) else wrapped.write(output, value),
+        lambda plain: plain if isinstance(plain, Some | None) else wrapped.build(plain),
+    )
+
+
+def _write_nil(output: bytearray, value: Any) -> None:
+    while isinstance(value, Some):
+        output.append(_SOME)
+        value = value.wrapped
+    if value is not None:
+        raise _Refusal(TypeError, "has a value inside Some; pass the value itself")
+    output.append(_NIL)
 
 
 def _array(element: Codec, kind: Any) -> Codec:
@@ -590,8 +615,8 @@ def _decimal(fields: _DecimalFields) -> Decimal:
 
 
 def _write_any(output: bytearray, value: Any) -> None:
-    if value is None:
-        return output.append(_NIL)
+    if isinstance(value, Some | None):
+        return _write_nil(output, value)
     for kind, annotation in _BY_VALUE:
         if isinstance(value, kind):
             return codec(annotation).write(output, value)

@@ -53,6 +53,11 @@ def test_a_generic_struct_keeps_its_nil(gallery, actors):
     assert gallery.open(actors.BoxOptionalInt(None)) is None
 
 
+@pytest.mark.parametrize("value", [None, wire.Some(None), 5])
+def test_nested_optionals_keep_their_nils_apart(gallery, value):
+    assert gallery.echo_nested(value) == value
+
+
 def test_a_value_of_40_megabytes_comes_back(gallery):
     data = os.urandom(40 << 20)
     assert gallery.echo(data) == data

@@ -50,6 +50,7 @@ VALUES = {
     '["b": 1, "a": 2, "": 3]': ({"b": 1, "a": 2, "": 3}, dict[str, int]),
     "Int?.none": (None, int | None),
     "Int?.some(5)": (5, int | None),
+    "Int??.some(nil)": (wire.Some(None), int | wire.Some | None),
     "Point(x: 3, y: 0.5)": (Point(3, 0.5), Point),
     "Shape.circle(radius: 1)": (Circle(1), Shape),
     "Level.high": (Level.HIGH, Level),
@@ -58,12 +59,15 @@ VALUES = {
 
 @pytest.mark.parametrize(("swift", "digits"), VECTORS)
 def test_a_value_has_the_bytes_that_it_has_in_swift(swift, digits):
-    if swift == "Int??.some(nil)":
-        assert wire.decode(bytes.fromhex(digits), int | None) is None
-        return
     value, annotation = VALUES.get(swift) or (int(swift), int)
     assert wire.encode(value, annotation) == bytes.fromhex(digits)
     assert wire.decode(bytes.fromhex(digits), annotation) == value
+
+
+@pytest.mark.parametrize(("value", "annotation"), [(wire.Some(None), int | None), (wire.Some(5), int | wire.Some | None)])
+def test_some_is_only_for_the_inner_nil_of_nested_optionals(value, annotation):
+    with pytest.raises(TypeError, match="Some"):
+        wire.encode(value, annotation)
 
 
 def test_the_bytes_that_swift_refuses_are_refused():

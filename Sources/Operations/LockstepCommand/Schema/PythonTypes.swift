@@ -37,6 +37,14 @@ struct PythonTypes {
 
     func list(of element: String) -> String { "\(builtIn("list"))[\(element)]" }
 
+    /// Returns the alternatives that an optional adds to the annotation of the type that it wraps.
+    private static func nilAnnotation(around type: String, in schema: ActorSchema) -> String {
+        var type = type
+        var seen: Set<String> = []
+        while seen.insert(type).inserted, case .single(let wrapped) = schema.types[type] { type = wrapped }
+        return type.hasSuffix("?") ? " | wire.Some" : " | None"
+    }
+
     /// Returns the annotation for a type, and defines the classes that it needs.
     ///
     /// - Parameter isKey: True for a member of a set, or the key of a dictionary.
@@ -46,7 +54,7 @@ struct PythonTypes {
             Self.scalars[type].map(builtIn) ?? (Self.known.contains(type) ? "wire.\(type)" : "Any")
         case ("UUID", .single("String")), ("Date", .single("Double")): "wire.\(type)"
         case (_, .optional(let wrapped)):
-            annotation(of: wrapped, in: schema, isKey: isKey) + (wrapped.hasSuffix("?") ? "" : " | None")
+            annotation(of: wrapped, in: schema, isKey: isKey) + Self.nilAnnotation(around: wrapped, in: schema)
         case (_, .array(let element)) where isKey:
             "\(builtIn("tuple"))[\(annotation(of: element, in: schema, isKey: true)), ...]"
         case (_, .array(let element)): list(of: annotation(of: element, in: schema))
@@ -73,7 +81,8 @@ struct PythonTypes {
             let base = annotation(of: wrapped, in: schema)
             unfinishedWrappers.remove(name)
             wrappers.append(
-                "\(name) = \(base == "Any" || base.hasSuffix("| None") ? base : "NewType(\"\(name)\", \(base))")")
+                "\(name) = \(base == "Any" || base.hasSuffix("| None") || base.hasSuffix("| wire.Some") ? base : "NewType(\"\(name)\", \(base))")"
+            )
         case .fields(let fields, _):
             let definition = dataclass(name + (isError ? "(lockstep.MethodError)" : ""), summary, fields, in: schema)
             classes.append(definition + (type.contains("<") ? "\n\n    _writes_nil = True" : ""))

@@ -95,6 +95,8 @@ distributed actor Gallery {
 
     distributed func echo(_ bytes: Blob) -> Blob { bytes }
 
+    distributed func echo(nested: Int??) -> Int?? { nested }
+
     @Query distributed func open(_ box: Box<Int?>) -> Int? { box.content }
 
     @Query distributed func count(of words: Set<String>) -> Int { words.count }
