@@ -188,7 +188,8 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             }
         } catch let error as LockstepError where error.code == .schemaMismatch {
             throw LockstepError(
-                .schemaMismatch, "\"\(name)\" is a group without shards. Host the sharded actor under another name.",
+                .schemaMismatch,
+                "If \"\(name)\" is a group without shards, host the sharded actor under another name. Cause: \(error.message)",
                 cause: error)
         }
         var tuning = tuning
