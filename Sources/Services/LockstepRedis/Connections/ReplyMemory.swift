@@ -11,6 +11,8 @@ final class ReplyMemory {
     /// The copies of a reply at its peak, if it comes from one replica of this node, and otherwise.
     private static let localCopies = 3
     private static let remoteCopies = 8
+    /// The memory that large replies leave to the program's code. The node does not count those pages, but would have to read them again.
+    private static let codeBytes = 64 << 20
     /// The number of queries at once that the limit of their first attempts allows for.
     private static let concurrentQueries = 64
     /// The number of large copies between shards that are allowed for. The copies of each node pass through the other nodes too.
@@ -49,7 +51,8 @@ final class ReplyMemory {
         guard let reserveBytes, let free = node.freeContainerBytes else { return nil }
         // The server closes a connection if all buffers together exceed the reserve.
         let buffers = reserveBytes - reserveBytes / 8 - unsentBytes
-        return max(Self.smallBytes, min(buffers, (free - 2 * unsentBytes) / Self.localCopies))
+        let usable = max(reserveBytes, free - Self.codeBytes)
+        return max(Self.smallBytes, min(buffers, (usable - 2 * unsentBytes) / Self.localCopies))
     }
 
     /// The most bytes that a reply may have now if it is encoded on its way, or cannot wait for its turn; nil without a memory limit.
