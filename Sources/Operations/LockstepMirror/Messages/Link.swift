@@ -54,8 +54,10 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     /// Returns the messages that a part completes. A malformed batch ends the connection.
     func receive(_ part: [UInt8]) -> [Incoming] {
         heardAt = now()
-        received += part.dropLast()
-        bytesReceived += part.dropLast().count
+        // The overload of `dropLast` that returns an array would copy byte by byte.
+        let content: ArraySlice<UInt8> = part.dropLast()
+        received += content
+        bytesReceived += content.count
         if part.last == Self.continues, received.count <= Self.batchBytesMax { return [] }
         guard let messages: [Incoming] = try? WireReader.value(in: exchange(&received, with: [])) else {
             close()

@@ -123,8 +123,9 @@ final class PrimaryLink {
         var tail: [UInt8] = []
         while mark.isEmpty ? file.size < size : tail != mark {
             let bytes = try await tail + input.read(atMost: size - file.size)
-            try file.append(bytes.dropLast(mark.count))
-            tail = bytes.suffix(mark.count)
+            let end = max(0, bytes.count - mark.count)
+            try file.append(Array(bytes[..<end]))
+            tail = Array(bytes[end...])
             progress.update("Receiving the dump: \(file.size >> 20) MiB.")
         }
         return file
