@@ -17,7 +17,7 @@ import confluent_kafka.admin
 import lockstep
 
 from harness.resp import Connection, Error
-from soak.region import MEMORY_LIMIT_MIB, MOUNTS, NODES, PASSWORD
+from soak.region import MEMORY_LIMIT_MIB, MOUNTS, NODES, PASSWORD, RECOVERY_SECONDS
 
 ARCHIVE_FILES = MEMORY_LIMIT_MIB * 4 // 3
 
@@ -134,7 +134,9 @@ def files(region):
 
 def write_archive():
     """Writes files that are larger than a node's memory together."""
+    deadline = time.monotonic() + RECOVERY_SECONDS
     for number in range(ARCHIVE_FILES):
+        assert time.monotonic() < deadline, f"Only {number} of {ARCHIVE_FILES} files were written in {RECOVERY_SECONDS} s."
         Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
 
 
