@@ -28,7 +28,7 @@ jobs:
       - run: .ci/run
 
   check:
-    name: All slow checks
+    name: Slow checks (${{ matrix.checks }})
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     container:
@@ -36,6 +36,21 @@ jobs:
       # Some checks make network and mount namespaces.
       options: --privileged
     timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        # All checks together take many hours. Most checks of one job share a build.
+        checks:
+          - links folders assignments names interface documents samples upgrade fuzz models
+          - monitoring page namespaces mirror deployment soaks verbs
+          - python retrieval
+          - store
+          - slow mirror-store
+          - storage backup
+          - streams
+          - files everything
+          - shop swift-syntax
+          - package allocations
     env:
       LOCKSTEP_LEAN: 1
     steps:
@@ -45,4 +60,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: scripts/check
+      - run: scripts/check ${{ matrix.checks }}

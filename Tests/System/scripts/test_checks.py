@@ -58,6 +58,12 @@ def test_a_check_gets_its_options(scripts):
     assert check(scripts, "links", "--seconds", "two words").stdout == "2 --seconds two words\n"
 
 
+def test_the_workflow_runs_each_slow_check_once():
+    names = re.findall(r'^    "([a-z-]+) +(?:yes|no)', (ROOT / "scripts/check").read_text(), re.M)
+    jobs = re.search(r"checks:\n((?: +- .*\n)+)", (ROOT / ".github/workflows/ci.yml").read_text())[1]
+    assert sorted(re.findall(r"[a-z][a-z-]*", jobs)) == sorted(names)
+
+
 def test_the_workflow_builds_each_version_of_swift_that_is_claimed():
     built = set(re.findall(r"swift:(\d+\.\d+)", (ROOT / ".github/workflows/ci.yml").read_text()))
     search = ["git", "grep", "-hoE", r"Swift [0-9]+\.[0-9]+", "--", "*.md", "scripts", ":!findings"]
