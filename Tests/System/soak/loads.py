@@ -1,5 +1,6 @@
 """A load for each way into the store. Each is a generator that checks its answers at once, and yields after each success."""
 
+import concurrent.futures
 import contextlib
 import errno
 import itertools
@@ -134,10 +135,13 @@ def files(region):
 
 def write_archive():
     """Writes files that are larger than a node's memory together."""
-    deadline = time.monotonic() + RECOVERY_SECONDS
-    for number in range(ARCHIVE_FILES):
-        assert time.monotonic() < deadline, f"Only {number} of {ARCHIVE_FILES} files were written in {RECOVERY_SECONDS} s."
-        Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
+
+    def write():
+        for number in range(ARCHIVE_FILES):
+            Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
+
+    # A write has no deadline of its own. If a write is stuck, its thread ends with the mount.
+    concurrent.futures.ThreadPoolExecutor(1).submit(write).result(timeout=RECOVERY_SECONDS)
 
 
 def archive(region):
