@@ -90,6 +90,10 @@ class Some:
     wrapped: Some | None
 
 
+# The types of the nils of optionals, at any depth.
+_NILS = (Some, type(None))
+
+
 class DecodingError(ValueError):
     """Some bytes are not the encoding of a value of the expected type."""
 
@@ -201,7 +205,7 @@ class _Reader:
             raise DecodingError(f"No value begins with {tag:#x} here.")
         if tag == _SOME:
             wrapped = self.read(depth + 1)
-            return Some(wrapped) if isinstance(wrapped, Some | None) else wrapped
+            return Some(wrapped) if isinstance(wrapped, _NILS) else wrapped
         if tag == _ARRAY:
             return [self.read(depth + 1) for _ in range(self._varint())]
         entries, last = [], b""
@@ -370,8 +374,8 @@ def _optional(wrapped: Codec) -> Codec:
 
 def _nested_optional(wrapped: Codec) -> Codec:
     return Codec(
-        lambda output, value: _write_nil(output, value) if isinstance(value, Some | None) else wrapped.write(output, value),
-        lambda plain: plain if isinstance(plain, Some | None) else wrapped.build(plain),
+        lambda output, value: _write_nil(output, value) if isinstance(value, _NILS) else wrapped.write(output, value),
+        lambda plain: plain if isinstance(plain, _NILS) else wrapped.build(plain),
     )
 
 
@@ -615,7 +619,7 @@ def _decimal(fields: _DecimalFields) -> Decimal:
 
 
 def _write_any(output: bytearray, value: Any) -> None:
-    if isinstance(value, Some | None):
+    if isinstance(value, _NILS):
         return _write_nil(output, value)
     for kind, annotation in _BY_VALUE:
         if isinstance(value, kind):
