@@ -4,9 +4,14 @@ import DequeModule
 ///
 /// TCP fills the queue before a narrow link until packets are lost, and heartbeats wait in that same queue. So the receiver confirms each
 /// message, and the window of unconfirmed bytes shrinks while the confirmations take longer than on an empty link.
+///
+/// A busy process confirms late too, but only some messages. So the window shrinks only if all confirmations of an interval were late,
+/// which is how CoDel (RFC 8289) tells a standing queue from a burst.
 struct Pacer {
     /// The delay that the messages may add to the link, in nanoseconds: a tenth of the default failure timeout.
     private static let addedDelayMax: Int64 = 10_000_000
+    /// The time, in nanoseconds, for which confirmations may be late before the window shrinks.
+    private static let lateIntervalMax: Int64 = 100_000_000
     /// The pause, in nanoseconds, after which the link is measured anew.
     private static let pauseMax: Int64 = 1_000_000_000
     /// The window has room for at least one chunk, and leaves most of a connection's buffer to other messages.
@@ -22,6 +27,7 @@ struct Pacer {
     private var windowBytes = Pacer.windowBytesMin
     private var leastDelay = Int64.max
     private var confirmedAt: Int64 = 0
+    private var confirmedInTimeAt: Int64 = 0
 
     /// Queues a message. Returns false if too many bytes are held back.
     mutating func add(_ kind: UInt16, _ bytes: [UInt8]) -> Bool {
@@ -50,10 +56,11 @@ struct Pacer {
         guard let (byteCount, sentAt) = unconfirmed.popFirst() else { return false }
         let delay = time - sentAt
         leastDelay = min(leastDelay, delay)
-        if delay - leastDelay > Self.addedDelayMax {
+        if delay - leastDelay <= Self.addedDelayMax {
+            confirmedInTimeAt = time
+            if !held.isEmpty { windowBytes = min(windowBytes + byteCount / 2, Self.windowBytesMax) }
+        } else if time - confirmedInTimeAt > Self.lateIntervalMax {
             windowBytes = max(windowBytes - byteCount / 2, Self.windowBytesMin)
-        } else if !held.isEmpty {
-            windowBytes = min(windowBytes + byteCount / 2, Self.windowBytesMax)
         }
         unconfirmedBytes -= byteCount
         confirmedAt = time

@@ -2,6 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 
 /// A message between nodes outside the protocol: for joining nodes, and for replicas that need state.
+@Wire
 package enum ClusterMessage: Codable, Sendable {
     /// Asks a member for its installed view.
     case whichView

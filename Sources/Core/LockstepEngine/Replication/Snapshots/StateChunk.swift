@@ -1,4 +1,5 @@
 /// A part of a state on its way from one replica to another.
+@Wire
 package struct StateChunk: Codable, Sendable {
     /// The chunk's index in its state, from 0.
     let number: UInt64
