@@ -132,6 +132,19 @@ struct DataDirectoryTests {
         }
     }
 
+    @Test("A directory counts as unused only if it is missing, empty, or the root of a new file system")
+    func unusedDirectory() async throws {
+        try await DurableCluster.with { cluster in
+            let path = cluster.directory(of: "a") + "/target"
+            try LocalDisk(path).checkIsUnused()
+            try FileManager.default.createDirectory(atPath: path + "/lost+found", withIntermediateDirectories: true)
+            try LocalDisk(path).checkIsUnused()
+            try Data().write(to: URL(filePath: path + "/notes"))
+            #expect(throws: LogError.notEmpty(path)) { try LocalDisk(path).checkIsUnused() }
+            #expect(throws: LogError.self) { try LocalDisk(path + "/notes").checkIsUnused() }
+        }
+    }
+
     @Test("A node without a durable group writes nothing")
     func unused() async throws {
         try await DurableCluster.with { cluster in
