@@ -21,7 +21,7 @@ extension Client {
     public func group<Replica: ReplicatedActor>(
         _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
     ) async throws -> Replica.Handle {
-        Replica.Handle(try await open(group, Replica.schema, through: policy))
+        Replica.Handle(try await open(group, Replica.cachedSchema, through: policy))
     }
 
     /// Opens a session with a group whose actor this program knows only by its schema, as a binding for another language does.

@@ -104,7 +104,7 @@ extension Client {
     ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
     where Replica.Sharded: ShardedHandle<Replica> {
-        Replica.Sharded(try await open(name, Replica.schema, keepingSessions: type is any ClientAware.Type))
+        Replica.Sharded(try await open(name, Replica.cachedSchema, keepingSessions: type is any ClientAware.Type))
     }
 
     /// Returns the shards of an actor that this program knows only by its schema. The sessions with the shards stay open.
@@ -209,7 +209,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
         try await groups.open(first: existing() ?? count)
         let shards = Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
-        let route = ShardRoute(shards, Replica.schema)
+        let route = ShardRoute(shards, Replica.cachedSchema)
         map.group.nodeReferences?.add(route, named: name)
         Task.detached {
             await follow(map, groups, firstCount: count)

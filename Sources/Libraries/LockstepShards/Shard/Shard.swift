@@ -125,7 +125,7 @@ public final class Shard {
             shard.storage = storage
             shard.memberMemory = memberMemory
             shard.keyedMaps = Actor.Sharded.keyedMaps
-            shard.schema = { Actor.schema }
+            shard.schema = { Actor.cachedSchema }
             shard.localKeysUser = Actor.self as? any LocalKeysUser.Type
             shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
             actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))

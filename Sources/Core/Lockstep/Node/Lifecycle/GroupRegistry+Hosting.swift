@@ -13,7 +13,7 @@ extension GroupRegistry {
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> CallChannel {
-        let schema = Replica.schema
+        let schema = Replica.cachedSchema
         guard options.keyedStorage == .memory else {
             throw LockstepError(
                 .invalidConfiguration,
@@ -173,7 +173,7 @@ extension GroupRegistry {
         of group: GroupID, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws {
         guard let node = pollers.log, let stored = node.store.manifest.groups[group.name]?.stored else { return }
-        let schema = Replica.schema
+        let schema = Replica.cachedSchema
         guard let former = stored.schema, former != schema else { return }
         _ = try await NodeLog.read(within: node.loadTimeout) {
             var reader = node.store.reader(of: group.name, sharingReads: GroupLog.pause)

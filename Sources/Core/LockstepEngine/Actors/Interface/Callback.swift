@@ -20,7 +20,7 @@ public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codabl
     ///   - method: The full name of the update, such as `page(_:)`.
     /// - Throws: ``LockstepError/Code/methodUnavailable`` if the actor has no such update.
     public init(_ type: (some ReplicatedActor).Type, in group: GroupID, method: String) throws(LockstepError) {
-        let schema = type.schema
+        let schema = type.cachedSchema
         let found = schema.methods.flatMap(\.forms).first {
             [$0.name, $0.oldName].contains(method) && $0.kind == .update
                 && $0.parameters.types.elementsEqual([Argument.self]) { $0 == $1 }

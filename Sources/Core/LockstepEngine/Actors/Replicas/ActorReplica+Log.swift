@@ -102,7 +102,7 @@ extension ActorReplica: RunnerHost {
     }
 
     package func captureLogged() -> LoggedState {
-        let header = LoggedState.Header(updates: updates, level: Actor.schema.level, view: loggedView)
+        let header = LoggedState.Header(updates: updates, level: Actor.cachedSchema.level, view: loggedView)
         guard let database = system.database else { return LoggedState(header, captureState()) }
         let checkpoint = database.beginCheckpoint(of: actor.inIsolation(Self.storedProperties(of:)))
         return LoggedState(header, captureState(), checkpoint)

@@ -52,7 +52,9 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
     let logger: Logger
     private let runInIsolation = BatchRun<Actor>()
     /// The methods that a member may call here alone, by their numbers.
-    private(set) lazy var kindsToMembers = Actor.schema.methodsByNumber.mapValues(\.kind).filter { $0.value != .update }
+    private(set) lazy var kindsToMembers = Actor.cachedSchema.methodsByNumber.mapValues(\.kind).filter {
+        $0.value != .update
+    }
     #if DEBUG
         let queryCheck = ThreadBound(QueryCheck())
     #endif
@@ -240,7 +242,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
             try other.actorSystem.readState(from: reader)
         }
         try other.actorSystem.withEffects {
-            try $0.completeEffects(of: Actor.Effect.self, snapshot.callCheck) { Actor.schema }
+            try $0.completeEffects(of: Actor.Effect.self, snapshot.callCheck) { Actor.cachedSchema }
         }
     }
 
@@ -537,7 +539,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
         }
         let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =
-            switch Actor.schema.method(numbered: method)?.kind {
+            switch Actor.cachedSchema.method(numbered: method)?.kind {
             case .update: "an update"
             case .query: "a query"
             case .direct: "a direct method"
@@ -551,7 +553,7 @@ package final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner
 
     /// Returns a method's name, for messages.
     static func name(of method: UInt32) -> String {
-        Actor.schema.method(numbered: method)?.name ?? ActorSchema.text(ofNumber: method)
+        Actor.cachedSchema.method(numbered: method)?.name ?? ActorSchema.text(ofNumber: method)
     }
 
     /// Hashes this replica's state for the others, a large one on another thread.

@@ -16,7 +16,7 @@ package enum NestedCollections {
         for field in state.fields where !field.name.hasPrefix("lockstep.") {
             places += nested(in: field.type).map { "\($0) in \"\(field.name)\"" }
         }
-        for method in Actor.schema.methods where method.kind == .update {
+        for method in Actor.cachedSchema.methods where method.kind == .update {
             for type in method.parameters.types {
                 places += nested(in: type).map { "\($0) in an argument of \"\(method.name)\"" }
             }
