@@ -20,7 +20,9 @@ from typing import TextIO
 from .errors import LockstepError
 
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
-_prctl = ctypes.CDLL(None).prctl
+_MFD_CLOEXEC = 1
+_libc = ctypes.CDLL(None, use_errno=True)
+_prctl = _libc.prctl
 
 
 def say(text: str, file: TextIO | None = None) -> None:
@@ -40,6 +42,16 @@ def end_with_parent() -> None:
 
 def set_name(name: str) -> None:
     _prctl(_PR_SET_NAME, name.encode())
+
+
+def shared_file(name: str) -> int:
+    """Returns the descriptor of an empty file in memory, which a process shares with its later forks."""
+    # The Python of conda-forge lacks `os.memfd_create`.
+    descriptor: int = _libc.memfd_create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code))
+    return descriptor
 
 
 def start(name: str, body: Callable[[], int | None]) -> int:

@@ -48,7 +48,7 @@ class Release:
         self._time = time.time_ns()
         file, _, self._variable = host.file.partition(":")
         self._path = Path(file).resolve()
-        self._survey_file = os.memfd_create("survey")
+        self._survey_file = forking.shared_file("survey")
         self.start()
 
     def start(self) -> None:
