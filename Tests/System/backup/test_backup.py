@@ -54,12 +54,16 @@ def wait_for_all_groups(store):
     shutil.rmtree(store.path("probe"))
 
 
+def wait_until_holder(store, node):
+    until(lambda: not re.search("proposed|voters|versions 0 to 0, 0", run_lockstep("log describe", store.path(node))))
+
+
 def replace_all_disks(store):
     for node in store.nodes:
         store.kill(node)
         shutil.rmtree(store.path(node))
         store.start_all()
-        until(lambda node=node: not re.search("proposed|voters|versions 0 to 0, 0", run_lockstep("log describe", store.path(node))))
+        wait_until_holder(store, node)
 
 
 def start_after_restore(store, *arguments):
@@ -237,6 +241,26 @@ def test_a_moment_before_an_upgrade_needs_its_release_or_an_option():
             store.kill(node)
             store.start_all()
             assert store.connect(node)("GET", "release") == b"1"
+
+
+@pytest.mark.parametrize("has_new_disks", [False, True])
+def test_a_moment_that_the_first_node_of_a_rolling_upgrade_has_missed_needs_its_release(has_new_disks):
+    with UpgradedStore() as store:
+        wait_for_all_groups(store)
+        store.kill(0)
+        wait_for_all_groups(store)
+        assert store.connect(1)("SET", "release", 1) == "OK"
+        before = moment()
+        store.use_next_release()
+        for node in store.nodes:
+            store.kill(node)
+            if has_new_disks:
+                shutil.rmtree(store.path(node))
+            store.start_all()
+            wait_until_holder(store, node)
+        store.back_up("backup")
+        output = run_lockstep("restore", store.path("backup"), "--to", store.path("restored"), "--until", before)
+        assert "The program was upgraded since" in output
 
 
 class ClockStore(WindowStore):

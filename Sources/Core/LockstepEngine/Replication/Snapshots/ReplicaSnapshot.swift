@@ -24,6 +24,8 @@ package struct LogRequest: Codable, Sendable {
     var keepsKeysInMemory: Bool?
     /// The identities of the database files that earlier transfers have left with the member.
     var receivedFiles: Set<UInt64>?
+    /// The build ID of the member's program.
+    var build: UInt64?
 }
 
 /// Everything that another replica needs to go on from where this one is.

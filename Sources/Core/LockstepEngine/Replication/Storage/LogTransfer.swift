@@ -39,6 +39,8 @@ private struct LogSender: Codable {
     /// The identities of the receiver's files that this transfer leaves out.
     let reusedFiles: Set<UInt64>?
     let formerReleases: [StoredGroup.FormerRelease]?
+    /// The sender's release, if the receiver runs another release.
+    let release: StoredGroup.FormerRelease?
     let formerDeletionTime: Int64?
     let awaitsOwnRelease: Bool?
 
@@ -50,8 +52,12 @@ private struct LogSender: Codable {
             history.stored.awaitsOwnRelease = true
             log.awaitsOwnRelease.store(true, ordering: .relaxed)
         }
-        // The receiver may have been away at the upgrade, and then does not know where the former release has ended.
-        if build == log.build, let formerReleases { history.stored.formerReleases = formerReleases }
+        // Only the sender knows which releases have written the entries that the receiver has missed.
+        if let release {
+            history.stored.succeed(release, after: formerReleases ?? [])
+        } else if build == log.build, let formerReleases {
+            history.stored.formerReleases = formerReleases
+        }
     }
 }
 
@@ -69,7 +75,8 @@ extension GroupLog {
             keptBytes: node.diskWatch.budget?.history,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
-            receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }))
+            receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }),
+            build: build)
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -144,14 +151,16 @@ extension GroupLog {
             $0.isAmong(request.receivedFiles)
         }
         let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0]) - reused.bytes
+        let stored = history.stored
+        let release = request.build == build ? nil : stored.release(endingAt: end.index, time: node.presentTime)
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
         try chunks.write {
             try $0.write(
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
-                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: history.stored.formerReleases,
-                    formerDeletionTime: history.stored.formerDeletionTime,
-                    awaitsOwnRelease: history.stored.awaitsOwnRelease))
+                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: stored.formerReleases,
+                    release: release, formerDeletionTime: stored.formerDeletionTime,
+                    awaitsOwnRelease: stored.awaitsOwnRelease))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }

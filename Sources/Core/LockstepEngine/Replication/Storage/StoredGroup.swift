@@ -113,7 +113,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         let time: Int64
         fileprivate let build: UInt64
         /// Nil if the next release has the same schema.
-        fileprivate let schema: EncodedSchema?
+        fileprivate var schema: EncodedSchema?
     }
 
     /// The most former releases that are remembered. Each write of a vote writes them too.
@@ -145,17 +145,25 @@ package struct StoredGroup: Sendable, Hashable, Codable {
 
     /// Records the release that hosts the group from the end of a history on.
     mutating func noteRelease(_ schema: ActorSchema, build: UInt64, after history: GroupHistory, at time: Int64) {
-        if encodedSchema != nil, build != self.build {
-            lastUpgrade = Upgrade(verdict: vote.verdict?.id)
-            let former = FormerRelease(
-                end: history.end.index, time: time, build: self.build,
-                schema: self.schema == schema ? nil : encodedSchema)
-            let start = history.snapshots.first?.position.index ?? 0
-            formerReleases = ((formerReleases ?? []).filter { $0.end >= start } + [former]).suffix(
-                Self.formerReleasesMax)
-        }
+        let former = release(endingAt: history.end.index, time: time)
         self.schema = schema
         self.build = build
+        guard former.schema != nil, former.build != build else { return }
+        lastUpgrade = Upgrade(verdict: vote.verdict?.id)
+        let start = history.snapshots.first?.position.index ?? 0
+        succeed(former, after: (formerReleases ?? []).filter { $0.end >= start })
+    }
+
+    /// Describes the present release for its successor, which takes over at an index and a time.
+    func release(endingAt index: UInt64, time: Int64) -> FormerRelease {
+        FormerRelease(end: index, time: time, build: build, schema: encodedSchema)
+    }
+
+    /// Records the releases that have come before the present release.
+    mutating func succeed(_ last: FormerRelease, after earlier: [FormerRelease]) {
+        var last = last
+        if last.schema?.value == schema { last.schema = nil }
+        formerReleases = (earlier + [last]).suffix(Self.formerReleasesMax)
     }
 
     fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {

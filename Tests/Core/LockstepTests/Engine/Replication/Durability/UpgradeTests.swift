@@ -156,10 +156,13 @@ struct UpgradeTests {
 }
 
 extension UpgradeTests {
-    @Test("A history that is rewound to before an upgrade starts only with the former release")
-    func rewindsTheRelease() async throws {
+    @Test(
+        "A history that is rewound to before an upgrade starts only with the former release", arguments: [false, true])
+    func rewindsTheRelease(endsWithSnapshot: Bool) async throws {
         try await DurableCluster.with { cluster in
-            try await cluster.startFirst().receive(Order(dozens: 1))
+            let first = try await cluster.startFirst()
+            try await first.receive(Order(dozens: 1))
+            if endsWithSnapshot { try await first.group.takeSnapshot() }
             await cluster.crash()
             let moment = Timestamp.present
             let upgraded = try await cluster.startShop { Second.Shop(actorSystem: $0) }
