@@ -18,6 +18,7 @@ import confluent_kafka.admin
 import lockstep
 
 from harness.resp import Connection, Error
+from harness.waiting import until
 from soak.region import MEMORY_LIMIT_MIB, MOUNTS, NODES, PASSWORD, RECOVERY_SECONDS
 
 ARCHIVE_FILES = MEMORY_LIMIT_MIB * 4 // 3
@@ -135,13 +136,18 @@ def files(region):
 
 def write_archive():
     """Writes files that are larger than a node's memory together."""
+    written = 0
 
     def write():
+        nonlocal written
         for number in range(ARCHIVE_FILES):
             Path(MOUNTS[0], f"archive-{number}").write_bytes(random.Random(number).randbytes(1 << 20))
+            written += 1
 
     # A write has no deadline of its own. If a write is stuck, its thread ends with the mount.
-    concurrent.futures.ThreadPoolExecutor(1).submit(write).result(timeout=RECOVERY_SECONDS)
+    writer = concurrent.futures.ThreadPoolExecutor(1).submit(write)
+    until(writer.done, lambda: f"the archive is complete; it has {written} of {ARCHIVE_FILES} files", RECOVERY_SECONDS)
+    writer.result()
 
 
 def archive(region):
