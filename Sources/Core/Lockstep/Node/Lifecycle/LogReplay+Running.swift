@@ -15,7 +15,7 @@ extension LogReplay {
         let reply = PendingReply(onCancel: .ends)
         do {
             let channel = try registry.reserve(
-                group, schema: Replica.schema, of: Replica.self, options: GroupOptions(), placement: .everyone)
+                group, schema: Replica.cachedSchema, of: Replica.self, options: GroupOptions(), placement: .everyone)
             try start(registry.replayedActor(of: channel, make), answering: reply)
         } catch {
             reply.fail(error)

@@ -1,6 +1,7 @@
 import CLockstep
 import Foundation
 import LockstepLog
+import LockstepTesting
 import Testing
 
 @testable import Lockstep
@@ -133,9 +134,9 @@ struct DataDirectoryTests {
     }
 
     @Test("A directory counts as unused only if it is missing, empty, or the root of a new file system")
-    func unusedDirectory() async throws {
-        try await DurableCluster.with { cluster in
-            let path = cluster.directory(of: "a") + "/target"
+    func unusedDirectory() throws {
+        try withExtendedLifetime(TemporaryFolder()) { folder in
+            let path = folder.path + "/target"
             try LocalDisk(path).checkIsUnused()
             try FileManager.default.createDirectory(atPath: path + "/lost+found", withIntermediateDirectories: true)
             try LocalDisk(path).checkIsUnused()
