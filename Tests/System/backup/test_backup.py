@@ -18,6 +18,7 @@ from harness.store import Store
 from harness.waiting import repeating, until
 
 ACCOUNTS = range(40)
+LONG_LOG_ENTRIES = 20_000
 # The type and the name of the ELF note, after which the ID follows.
 BUILD_ID_NOTE = b"\x03\0\0\0GNU\0"
 TRANSFER = "redis.call('decr', KEYS[1]) redis.call('incr', KEYS[2]) return redis.call('incr', KEYS[3])"
@@ -261,6 +262,23 @@ def test_a_moment_that_the_first_node_of_a_rolling_upgrade_has_missed_needs_its_
         store.back_up("backup")
         output = run_lockstep("restore", store.path("backup"), "--to", store.path("restored"), "--until", before)
         assert "The program was upgraded since" in output
+
+
+def test_an_upgraded_node_checks_a_long_log_and_catches_up_on_another():
+    def count(call):
+        # Each of these commands is an entry of its own, whereas a pipeline would be one entry.
+        for _ in range(LONG_LOG_ENTRIES):
+            call("INCR", "count")
+
+    with UpgradedStore() as store:
+        count(store.connect(1))
+        store.kill(0)
+        wait_for_all_groups(store)
+        count(store.connect(1))
+        store.use_next_release()
+        store.start_all()
+        wait_until_holder(store, 0)
+        assert int(store.connect(0)("GET", "count")) == 2 * LONG_LOG_ENTRIES
 
 
 class ClockStore(WindowStore):

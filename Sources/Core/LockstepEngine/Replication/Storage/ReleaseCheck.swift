@@ -85,8 +85,7 @@ package struct ReleaseCheck {
     }
 
     private mutating func problem(of entry: LogEntry, at position: LogPosition) -> String? {
-        let former = stored.schema
-        if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(entry.method(in: former))" }
+        if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(entry.method(in: nil))" }
         return parts.withWhole(of: entry, at: position) { [calls] in Self.problem(of: $0, calls) }
     }
 

@@ -79,7 +79,7 @@ package struct Vote: Sendable, Hashable, Codable {
 /// The metadata that a data directory keeps with a group's history.
 package struct StoredGroup: Sendable, Hashable, Codable {
     package var vote = Vote()
-    /// The actor that hosted the group last.
+    /// The actor that hosted the group last. Each read decodes the schema, which can take milliseconds.
     package var schema: ActorSchema? {
         get { encodedSchema?.value }
         set { encodedSchema = newValue.map(EncodedSchema.init) }
