@@ -5,7 +5,7 @@ extension NodeStatus {
     /// Returns the status as readable text.
     ///
     /// - Parameter rates: The updates a second of each shard.
-    func text(rates: [GroupID: Int] = [:]) -> String {
+    func text(rates: [GroupID: Int] = [:], listsMethods: Bool = false) -> String {
         let processes = members.map { member in
             let notes = [
                 member.isHeard ? nil : "NOT HEARD", member.role == .member ? nil : member.role.rawValue,
@@ -26,8 +26,11 @@ extension NodeStatus {
         let families = shardsByFamily
         let shards = Set(families.values.joined().map(\.id))
         let hosted = groups.filter { !shards.contains($0.id) }.map { group in
-            families[group.id].map { text(ofShards: $0, map: group, rates: rates) }
+            let summary =
+                families[group.id].map { text(ofShards: $0, map: group, rates: rates) }
                 ?? group.text(on: members[rank].name, hasMajority: hearsMajority)
+            let methods = listsMethods ? (families[group.id]?.first ?? group).methods : []
+            return summary + methods.map { "    \($0)\n" }.joined()
         }.joined()
         return head + silence + (mirror?.text ?? "") + links + (rdma?.text ?? "") + changes.map(\.text).joined()
             + hosted
@@ -72,7 +75,6 @@ extension NodeStatus {
         let lines =
             ["\(placement)replicas by member: \(load)", row("shard", "entries", "updates/s", "state", "replicas")]
             + rows + problems
-            + shards[0].methods
         let states = Set(([map] + shards).map { $0.state(on: node, hasMajority: hearsMajority) })
         let state = states.subtracting(["active", "no replica here"]).min().map { "at least one \($0)" } ?? "active"
         return "  \(map.id): \(shards[0].schema.type) in \(shards.count) shards, \(state)\n"
@@ -158,7 +160,7 @@ extension NodeStatus.Group {
     /// Returns the group's lines in the status of a node.
     func text(on node: String, hasMajority: Bool) -> String {
         let summary = summary(on: node, hasMajority: hasMajority)
-        let lines = ["  \(id): \(summary)"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
+        let lines = ["  \(id): \(summary)"] + notes.map { "    \($0)" }
         return lines.map { $0 + "\n" }.joined()
     }
 

@@ -28,6 +28,9 @@ struct StatusCommand: ParsableCommand {
     )
     var hash = false
 
+    @Flag(help: "Also print the methods of each group. The JSON always has them.")
+    var methods = false
+
     func run() throws {
         let addresses = try StatusAddress.all(in: cluster)
         var isComplete = true
@@ -40,7 +43,9 @@ struct StatusCommand: ParsableCommand {
             do {
                 let status = try NodeStatus(at: address, hashingState: hash)
                 Terminal.writeLine(
-                    try json ? status.json.line() : status.text(rates: try rates(since: status, at: address)))
+                    try json
+                        ? status.json.line()
+                        : status.text(rates: try rates(since: status, at: address), listsMethods: methods))
             } catch let failure as LockstepError {
                 let error = absence(of: address) ?? failure
                 isComplete = false

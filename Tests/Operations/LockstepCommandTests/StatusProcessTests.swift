@@ -30,7 +30,9 @@ struct StatusProcessTests {
         ] {
             #expect(text.text.contains(part), "\(part) in \(text.text)")
         }
-        #expect(text.text.contains("query  quantity(of:): (String) -> Int"), "\(text.text)")
+        #expect(!text.text.contains("quantity(of:)"), "\(text.text)")
+        let methods = try await CommandRun("status", "--cluster", cluster, "--methods")
+        #expect(methods.text.contains("query  quantity(of:): (String) -> Int"), "\(methods.text)")
 
         let json = try await CommandRun("status", "--cluster", cluster, "--json")
         #expect(json.status == .code(0) && json.lines.count == 2)
