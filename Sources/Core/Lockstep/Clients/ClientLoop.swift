@@ -445,8 +445,8 @@ package final class ClientLoop: SocketLoop {
             problem = LockstepError(
                 .invalidConfiguration,
                 """
-                The cluster "\(configuration.cluster)" and this client have different keys: give the client the \
-                cluster's key.
+                The cluster "\(configuration.cluster)" and this client have different keys. Use credentials of the \
+                present cluster key.
                 """
             )
             return "it has a different key"
