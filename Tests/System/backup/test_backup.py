@@ -17,6 +17,7 @@ from harness.programs import LOCKSTEP, ROOT
 from harness.store import Store
 from harness.waiting import repeating, until
 
+PAGE = (ROOT / "docs/operating/backup-and-recovery.md").read_text()
 ACCOUNTS = range(40)
 LONG_LOG_ENTRIES = 20_000
 # The type and the name of the ELF note, after which the ID follows.
@@ -351,8 +352,7 @@ def test_a_backup_goes_on_when_its_source_dies(processes):
 
 
 def test_the_recipes_of_the_page_take_a_backup_to_s3_and_back(processes):
-    page = (ROOT / "docs/operating/backup-and-recovery.md").read_text()
-    first, *further = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+    first, *further = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
     with WindowStore("--on-disk") as store:
         [port] = free_ports(1)
         secret = os.urandom(8).hex()
@@ -388,3 +388,21 @@ def test_the_recipes_of_the_page_take_a_backup_to_s3_and_back(processes):
         assert "server-side copy" in store.path("rclone.log").read_text()
         shutil.rmtree(store.path("restored"))
         assert start_after_restore(store, "download", "--until", settings["MOMENT"])("MGET", "monday", "tuesday") == [b"1", b"2"]
+
+
+def test_the_recipe_that_replaces_the_directories_works_twice_and_keeps_the_former_directories():
+    recipe = re.search(r"\$ data=.*?; done", PAGE, re.DOTALL)[0].replace("$ ", "").replace("lockstep-shop:", str(os.getuid()))
+    # This function runs the command of a host on this machine, with the directory of that node.
+    ssh = 'ssh() { bash -c "${2//$data/${1#root@node-}}"; }'
+    with Store() as store:
+        store.connect(0)("SET", "key", "value")
+        store.back_up("backup")
+        for _ in range(2):
+            store.connect(0)("FLUSHALL")
+            run_lockstep("restore backup --to restored", cwd=store.folder)
+            store.kill(*store.nodes)
+            run("bash -ec", f"{ssh}; {recipe}", cwd=store.folder)
+            shutil.rmtree(store.path("restored"))
+            store.start_all()
+            assert store.connect(1)("GET", "key") == b"value"
+        assert len(list(store.folder.glob("*.before*"))) == 2 * len(store.nodes)
