@@ -56,12 +56,15 @@ extension LogStore {
     /// Copies the records that are still needed out of the sparse segments, so that quiet groups do not keep those files. It may run
     /// on any thread, and blocks.
     ///
+    /// - Parameters:
+    ///   - percent: A segment is sparse if less than this part of it is still needed.
+    ///   - limit: The greatest number of segments that this call reads.
     /// - Returns: The changes that put the copies in place of the originals.
-    package func compact() throws(LogError) -> [Change] {
-        let (segments, manifest, pin) = pinSparseSegments()
+    package func compact(belowPercent percent: Int = 25, limit: Int = .max) throws(LogError) -> [Change] {
+        let (segments, manifest, pin) = pinSparseSegments(belowPercent: percent)
         defer { withExtendedLifetime(pin) {} }
         var changes: [Change] = []
-        for segment in segments {
+        for segment in segments.prefix(limit) {
             let needed = manifest.groups.sorted { $0.key < $1.key }.flatMap { name, history in
                 history.extents.filter { $0.segment == segment }.map { (name: name, history: history, extent: $0) }
             }

@@ -204,10 +204,10 @@ package final class LogStore: Sendable {
 
     private func size(of segment: Segment) -> Int { segment.archiveBytes ?? segmentBytes }
 
-    /// Returns the segments that are no longer written and less than a quarter full, and keeps them from being used again.
-    func pinSparseSegments() -> (segments: [Segment], manifest: Manifest, pin: Pin) {
+    /// Returns the segments that are no longer written and less full than a percentage, and keeps them from being used again.
+    func pinSparseSegments(belowPercent percent: Int) -> (segments: [Segment], manifest: Manifest, pin: Pin) {
         state.withLock { state in
-            let sparse = state.liveBytes.filter { $1 < size(of: $0) / 4 }.keys
+            let sparse = state.liveBytes.filter { $1 < size(of: $0) * percent / 100 }.keys
                 .filter { $0 != state.manifest.tail?.segment && !state.unreadable.contains($0) }
                 .sorted { $0.file < $1.file }
             return (sparse, state.manifest, Pin(sparse.map(\.file), self, &state.pins))

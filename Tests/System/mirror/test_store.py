@@ -525,3 +525,25 @@ def test_a_backup_from_before_a_promotion_serves_only_with_the_number_of_promoti
         region.restore("backup", "--promotions=1")
         region.start_all()
         assert region.connect(1)("GET", "a") == b"early"
+
+
+def test_the_long_log_of_a_large_shard_does_not_keep_the_log_of_a_busy_shard():
+    """The two hash tags are in different shards. The large shard gets a third of the writes, and never needs a new snapshot."""
+    data = Data()
+    with Region("--shards", "2") as region:
+        client = region.connect(0)
+        for key in range(100):
+            data.write_value(client, f"{{a}}{key}", MIB)
+        region.save()
+        region.start_mirror()
+        region.wait_for_mirror()
+        for _ in range(9):
+            for key in ["{a}0", "{b}0", "{b}1"] * 10:
+                data.write_value(client, key, MIB)
+            region.wait_for_mirror()
+            region.save()
+        until(lambda: sum(region.mirror_files("archive-*").values()) > 70 * MIB, "the mirror has compacted its log")
+        assert sum(region.mirror_files("segment-*").values()) < 135 * MIB
+        region.run(*region.promotion())
+        region.take_over()
+        data.check(region.connect(1))

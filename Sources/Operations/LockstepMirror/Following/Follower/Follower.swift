@@ -219,6 +219,8 @@ final class Follower {
         if directory.record.completeUntil == nil { recordTimeOfCut() }
         try cleanUpIfDue(at: time)
         try directory.flush()
+        // A promotion has paused the cluster, whose clients must not wait for this work.
+        if phase == .following { try directory.compact() }
     }
 
     /// Closes the connections that are silent, or whose members have left the view.

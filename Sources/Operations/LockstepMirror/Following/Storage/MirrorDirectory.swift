@@ -12,6 +12,11 @@ final class MirrorDirectory {
     static let ownerName = "(mirror)"
     /// The beginning of a staged log's name in the manifest. `GroupID` refuses the names that begin so.
     private static let stagingPrefix = "\n"
+    /// The needed part of a segment below which it is compacted. It is larger than on a node, because a mirror keeps the
+    /// entries of a large group until they have outgrown the group's whole state.
+    private static let sparsePercent = 50
+    /// The greatest number of segments in one compaction. The thread that copies them also renews the members' leases.
+    private static let compactedSegmentsMax = 4
 
     let store: LogStore
     /// The record with the changes that the next ``flush()`` writes.
@@ -152,9 +157,12 @@ final class MirrorDirectory {
         try store.append(exchange(&queuedRecords, with: []))
     }
 
-    /// Frees the segments that only quiet groups still need.
+    /// Frees some of the segments whose entries are mostly no longer needed.
     func compact() throws {
-        let changes = try store.compact()
+        // All copies are written before any segment is freed.
+        let segmentsThatFit = (store.disk.space?.freeBytes ?? .max) / store.segmentBytes
+        let limit = min(Self.compactedSegmentsMax, segmentsThatFit)
+        let changes = try store.compact(belowPercent: Self.sparsePercent, limit: limit)
         if !changes.isEmpty { try store.apply(changes) }
     }
 

@@ -236,8 +236,6 @@ final class MirroredLogs {
             directory.change { $0.groups[group]?.removeAll(before: needed) }
             hasPruned = true
         }
-        guard hasPruned else { return }
-        try directory.flush()
-        try directory.compact()
+        if hasPruned { try directory.flush() }
     }
 }
