@@ -105,10 +105,26 @@ def test_each_role_has_only_its_rights_and_orders_are_logged_with_their_author(s
     shop.nodes["a"].wait_for_output(r"author=the operator alice.*revoke", 30)
 
 
+def test_a_misspelled_name_is_not_revoked_and_each_member_knows_the_right_name(shop):
+    web = shop.issue("web")
+    web("shards verify store")
+    for name in "abc":
+        shop.stop(name)
+        with refused('Nothing is revoked.*"wbe".*include "web".*--force'):
+            run_lockstep("credentials revoke wbe --cluster shop")
+        shop.start(name)
+    assert run_lockstep("credentials denied --cluster shop") == ""
+    run_lockstep("credentials revoke web --cluster shop")
+    shop.stop("abc")
+    shop.start("abc")
+    run_lockstep("credentials revoke web --cluster shop")
+    assert run_lockstep("credentials denied --cluster shop") == "credentials web\n"
+
+
 def test_a_revocation_outlasts_a_restart_with_a_node_that_has_missed_it_and_a_restore(shop):
     web = shop.issue("web")
     shop.stop("a")
-    run_lockstep("credentials revoke web --cluster shop")
+    run_lockstep("credentials revoke web --force --cluster shop")
     shop.stop("bc")
     shop.start("ac")
     with refused("are revoked"):
@@ -127,12 +143,12 @@ def test_a_revocation_outlasts_a_restart_with_a_node_that_has_missed_it_and_a_re
 def test_a_node_that_has_missed_a_revocation_takes_no_order_of_that_key_during_a_restart(shop):
     mallory = shop.issue("mallory", "--role operator")
     shop.stop("a")
-    run_lockstep("credentials revoke mallory --cluster shop")
+    run_lockstep("credentials revoke mallory --force --cluster shop")
     shop.stop("bc")
 
     def attack():
         with refused("has failed"):
-            mallory("credentials revoke alice")
+            mallory("credentials revoke alice --force")
 
     with repeating(attack, pause=0):
         shop.start("ac")

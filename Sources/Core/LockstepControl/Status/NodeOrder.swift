@@ -14,8 +14,8 @@ package enum NodeOrder: Codable, Hashable, Sendable {
     case remove(String, isForced: Bool)
     /// Let a removed node join again.
     case admit(String)
-    /// Refuse the keys that were issued to a name.
-    case revoke(String)
+    /// Refuse the keys that were issued to a name. Without force, such a key must have connected before.
+    case revoke(String, isForced: Bool)
     /// Change nothing, and answer with the revoked credentials and the removed nodes.
     case listDenials
     /// Change nothing, and answer with the members.
@@ -59,7 +59,7 @@ package enum NodeOrder: Codable, Hashable, Sendable {
     /// True for the orders that an operator may give from another host.
     package var mayBeRemote: Bool {
         switch self {
-        case .remove(let name, _), .admit(let name), .revoke(let name): name.fitsName
+        case .remove(let name, _), .admit(let name), .revoke(let name, _): name.fitsName
         case .listMembers, .listDenials: true
         case .forget, .acceptLoss, .drain, .delete, .keep: false
         }

@@ -91,11 +91,14 @@ struct CredentialsCommand: ParsableCommand {
         @Option(help: .cluster)
         var cluster: String?
 
+        @Flag(help: "Revoke the name even if its credentials have not connected since the cluster last started.")
+        var force = false
+
         func validate() throws { try ValidationError.check(name, of: "The name") }
 
         func run() throws {
             let route = try OrderRoute.find(in: cluster)
-            try route.give(.revoke(name))
+            try route.give(.revoke(name, isForced: force))
             Terminal.writeLine(
                 "\(route.cluster) refuses the keys that were issued to \"\(name)\". A holder of the cluster key itself keeps its access."
             )

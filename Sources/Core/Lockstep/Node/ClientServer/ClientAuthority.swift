@@ -2,6 +2,8 @@
 package struct ClientAuthority: Sendable {
     /// Returns true if the credentials of a name are revoked; nil while the node cannot tell.
     let isRevoked: @Sendable (_ name: String) -> Bool?
+    /// Notes that the credentials of a name have connected.
+    let noteUse: @Sendable (_ name: String) -> Void
     /// Carries out an operator's order; nil if the node has ended.
     let answer: @Sendable (NodeOrder, _ author: String) async -> NodeOrder.Answer?
 
@@ -12,5 +14,5 @@ package struct ClientAuthority: Sendable {
 
     /// The authority of a simulated node, which serves only the cluster key and takes no orders.
     package static let clusterKeyOnly = ClientAuthority(
-        isRevoked: { _ in nil }, answer: { _, _ in nil }, beginBackup: { _ in nil })
+        isRevoked: { _ in nil }, noteUse: { _ in }, answer: { _, _ in nil }, beginBackup: { _ in nil })
 }

@@ -91,6 +91,7 @@ package final class ClientServerLoop: SocketLoop {
                 )
             }
             guest.name = guest.grant?.name ?? name
+            if let grant = guest.grant { authority.noteUse(grant.name) }
             send(members(), on: guest)
         case .request(let number, let request) where guest.isKnown:
             begin(request, as: number, of: guest)

@@ -4,6 +4,8 @@ import Synchronization
 /// One incarnation's part in revoking credentials and in keeping removed nodes out. `docs/internals/handshake.md` has the rules.
 final class DenialKeeper: Sendable {
     private static let subjectsPerMessage = 50
+    /// The most names that the refusal of an unknown name lists.
+    private static let listedNamesMax = 20
 
     private let registry: GroupRegistry
     private let catalogue: CatalogueFeed
@@ -32,7 +34,28 @@ final class DenialKeeper: Sendable {
         return catalogue.denials?.denies(.credentials(name))
     }
 
+    /// Tells all members that the credentials of a name have connected.
+    func noteUse(of name: String) {
+        guard catalogue.latest?.state.denialLedger.takes(usedName: name) == true else { return }
+        // If the report fails, the next connection with this name repeats the report.
+        Task { try? await registry.report(.denial(.used(name: name))) }
+    }
+
     // MARK: - Orders
+
+    /// Throws unless the credentials of a name have connected, or are revoked. The revocation of a misspelled name would lock no client out.
+    func checkIsKnown(_ name: String) throws(LockstepError) {
+        let used = catalogue.latest?.state.denialLedger.usedNames ?? []
+        if used.contains(name) || denials.denies(.credentials(name)) { return }
+        let listed = used.sorted().prefix(Self.listedNamesMax).map { "\"\($0)\"" }.joined(separator: ", ")
+        let hint = used.isEmpty ? "" : " The names that have connected include \(listed)."
+        throw LockstepError(
+            .notExecuted,
+            """
+            Nothing is revoked, because no credentials with the name "\(name)" have connected since the cluster last started.\(hint) \
+            Check the spelling. If the name is right, repeat the command with --force.
+            """)
+    }
 
     /// Revokes credentials, and returns when no restart can undo that.
     func revoke(_ name: String, by deadline: Int64) async throws {

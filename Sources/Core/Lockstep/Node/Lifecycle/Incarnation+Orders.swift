@@ -26,7 +26,9 @@ extension Incarnation {
         case .drain(let isForced): if !isForced { try await checkDeparture(of: membership.view.me, handsOver: true) }
         case .remove(let name, let isForced): try await remove(name, isForced: isForced)
         case .admit(let name): try await admit(name, by: timeout.deadline)
-        case .revoke(let name): try await denialKeeper.revoke(name, by: timeout.deadline)
+        case .revoke(let name, let isForced):
+            if !isForced { try denialKeeper.checkIsKnown(name) }
+            try await denialKeeper.revoke(name, by: timeout.deadline)
         case .listMembers, .listDenials: break
         case .keep(let group, let member): try await keepReplica(of: GroupID(group), on: member, within: timeout)
         case .delete(let group): try await deleteExisting(GroupID(group))

@@ -124,6 +124,7 @@ final class Incarnation: Sendable {
     private func serveClients(_ configuration: NodeConfiguration) {
         let authority = ClientAuthority(
             isRevoked: denialKeeper.isRevoked,
+            noteUse: denialKeeper.noteUse,
             answer: { [weak self] in await self?.answer($0, of: $1) },
             beginBackup: { [weak self] author in
                 guard let self else { return nil }

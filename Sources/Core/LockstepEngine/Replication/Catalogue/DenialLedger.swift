@@ -7,9 +7,13 @@ package struct DenialLedger: Codable, Sendable {
         case merge(Denials)
         /// The sender has reported its own denials, and enforces this version. It is durable if the sender has a data directory.
         case recorded(version: Int, isDurable: Bool)
+        /// A client or an operator has connected to the sender with the credentials of this name.
+        case used(name: String)
     }
 
     package private(set) var denials = Denials()
+    /// The names of the credentials that have connected since the cluster began, up to ``Denials/countMax`` of them.
+    package private(set) var usedNames: Set<String> = []
     /// The last version that each member has reported, by incarnation.
     private var recorded: [UInt64: Report] = [:]
 
@@ -25,8 +29,13 @@ package struct DenialLedger: Codable, Sendable {
         case .recorded(let version, let isDurable):
             recorded = recorded.filter { node, _ in view.members.contains { $0.incarnation == node } }
             recorded[node] = Report(version: version, isDurable: isDurable)
+        case .used(let name):
+            if takes(usedName: name) { usedNames.insert(name) }
         }
     }
+
+    /// Returns true if ``usedNames`` lacks a name, and has room for that name.
+    package func takes(usedName name: String) -> Bool { usedNames.count < Denials.countMax && !usedNames.contains(name) }
 
     /// Returns true if all members that host groups have recorded all denials.
     package func isSettled(in view: ClusterView) -> Bool {
