@@ -156,6 +156,24 @@ enum Backdated {
     }
 }
 
+/// A sharded actor whose timers belong to their shard, and not to a key.
+@Replicated
+distributed actor Gazette {
+    typealias Effect = Int
+
+    static let readersPerIssue = 4096
+
+    private var issues = KeyedMap<Int, Bool>()
+
+    distributed func plan(_ issue: Int) { after(.zero).send(issue) }
+
+    @Keyed(by: "issue")
+    distributed func send(_ issue: Int) {
+        for reader in 0..<Self.readersPerIssue { perform(issue * Self.readersPerIssue + reader) }
+        issues[issue] = true
+    }
+}
+
 /// The timer of the key 0 fills the outbox.
 @Replicated(key: Int.self)
 distributed actor Newsletter {

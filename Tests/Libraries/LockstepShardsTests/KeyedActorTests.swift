@@ -1,6 +1,7 @@
 import Foundation
 import LockstepShards
 import LockstepTesting
+import Synchronization
 import Testing
 
 /// Waits until a condition holds. The time limit of the suite ends a wait that would last for ever.
@@ -224,6 +225,29 @@ struct KeyedActorTests {
             #expect(try await letters.count == 1)
             opener.finish()
             try await waitUntil { try await letters.count == 2 }
+        }
+    }
+
+    @Test("The timers of a shard wait for room too, and lose no effect")
+    func fullOutboxOfAShard() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let (opened, opener) = AsyncStream<Void>.makeStream()
+            let opening = Task { for await _ in opened {} }
+            defer { opener.finish() }
+            let performed = Mutex<Set<Int>>([])
+            let perform: @Sendable (Int, EffectID) async throws -> Void = { reader, _ in
+                await opening.value
+                performed.withLock { _ = $0.insert(reader) }
+            }
+            let gazette = try await cluster["a"].host("gazette", shards: 1, performing: perform) {
+                Gazette(actorSystem: $0)
+            }
+            let shard = try await gazette.shards.shard(0)
+            for issue in 0..<10 { try await shard.plan(issue) }
+            try await waitUntil { try await shard.group.status().outbox >= 6 * Gazette.readersPerIssue }
+            #expect(try await shard.group.status().timers == 4)
+            opener.finish()
+            try await waitUntil { performed.withLock(\.count) == 10 * Gazette.readersPerIssue }
         }
     }
 

@@ -62,6 +62,8 @@ extension Shard: EffectOwner {
 
     package var heldCalls: Int { work.calls.heldCount }
 
+    package var undoesFailedMethods: Bool { scope.rollsBack }
+
     /// An actor by key has no code that can run without a key, so it also drops the outcomes of a former history's calls.
     package func dropsOutcome(of id: EffectID) -> Bool { actors != nil || work.calls.abandoned.contains(id) }
 

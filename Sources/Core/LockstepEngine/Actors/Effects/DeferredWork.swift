@@ -1,6 +1,6 @@
 /// A kind of work that an update leaves for later. Each kind has its own limit.
 @_documentation(visibility: internal)
-public enum DeferredWork: Sendable {
+public enum DeferredWork: Sendable, Codable {
     /// Future calls of the group's own actor.
     case timers
     /// Calls of other groups.
@@ -20,9 +20,9 @@ public enum DeferredWork: Sendable {
     /// The count from which a due timer that may add such work waits. It is above ``limit``, so that new calls cannot starve the timers.
     var limitOfTimers: Int { limit + limit / 2 }
 
-    /// The count from which no more work is kept. The room above ``limit`` is for the code that cannot be refused: an update that
-    /// has begun, a timer, or a handler.
-    var capacity: Int { 2 * limit }
+    /// The count from which a method is refused if it has been seen to add such work, although the macro has found no request in it.
+    /// The room above ``limit`` is for the code that cannot be refused: an update that has begun, a timer, or a handler.
+    var limitOfUnseenRequests: Int { 2 * limit }
 
     /// Returns the error for a group that has `count` of this kind, and so no room.
     func refusal(at count: Int) -> LockstepError {

@@ -52,14 +52,16 @@ package final class EffectDriver {
 
     /// Proposes due timers and session expiries, and begins the effects that are ready; returns when to look again, on
     /// the monotonic clock, nil if not before the next update.
-    func drive(_ effects: inout Effects) -> Int64? {
+    ///
+    /// - Parameter heldCalls: The calls that a shard keeps outside the outbox.
+    func drive(_ effects: inout Effects, heldCalls: Int) -> Int64? {
         guard runsEffects else { return nil }
         if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
         if methodsAtFullDisk != nil, methodsAtFullDisk != queue.admission.methodsAtFullDisk {
             methodsAtFullDisk = nil
             effects.timers.proposeAgain()
         }
-        if !heldTimers.isEmpty, now() >= nextReleaseAt { releaseTimers(&effects) }
+        if !heldTimers.isEmpty, now() >= nextReleaseAt { releaseTimers(&effects, heldCalls: heldCalls) }
         var next = driveTimers(&effects)
         if !heldTimers.isEmpty { next = min(next ?? .max, nextReleaseAt) }
         return methodsAtFullDisk == nil ? next : min(next ?? .max, Self.diskCheckInterval.deadline)
@@ -72,10 +74,10 @@ package final class EffectDriver {
         heldTimers[work, default: []].append(place)
     }
 
-    private func releaseTimers(_ effects: inout Effects) {
+    private func releaseTimers(_ effects: inout Effects, heldCalls: Int) {
         nextReleaseAt = Self.releaseInterval.deadline
         for work in [DeferredWork.calls, .effects]
-        where effects.count(of: work) + Self.timersPerRelease <= work.limitOfTimers {
+        where effects.count(of: work, heldCalls: heldCalls) + Self.timersPerRelease <= work.limitOfTimers {
             for _ in 0..<Self.timersPerRelease {
                 guard let place = heldTimers[work]?.popFirst() else { break }
                 effects.timers.proposeAgain(place)

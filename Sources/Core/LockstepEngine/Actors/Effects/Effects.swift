@@ -6,16 +6,18 @@ struct Effects {
     var forwarded = ForwardedCalls()
     var sessions = ClientSessions()
     var parts = PartialMessages()
+    var unseenRequests = UnseenRequests()
 
     init() {}
 
     /// True if no timer is pending, no session can end, and no effect waits to begin.
     var isIdle: Bool { timers.count == 0 && sessions.count == 0 && !outbox.hasNews }
 
-    func count(of work: DeferredWork) -> Int {
+    /// - Parameter heldCalls: The calls that a shard keeps outside the outbox.
+    func count(of work: DeferredWork, heldCalls: Int) -> Int {
         switch work {
         case .timers: timers.count
-        case .calls: outbox.callCount
+        case .calls: outbox.callCount + heldCalls
         case .effects: outbox.count - outbox.callCount
         }
     }
@@ -26,6 +28,7 @@ struct Effects {
         forwarded.hash(into: &hasher)
         sessions.hash(into: &hasher)
         parts.hash(into: &hasher)
+        unseenRequests.hash(into: &hasher)
     }
 
     func write(to writer: inout StateWriter) {
@@ -34,6 +37,7 @@ struct Effects {
         forwarded.write(to: &writer)
         sessions.write(to: &writer)
         parts.write(to: &writer)
+        unseenRequests.write(to: &writer)
     }
 
     init(from reader: StateReader) throws {
@@ -42,6 +46,7 @@ struct Effects {
         forwarded = try ForwardedCalls(from: reader)
         sessions = try ClientSessions(from: reader)
         parts = try PartialMessages(from: reader)
+        unseenRequests = try UnseenRequests(from: reader)
     }
 
     /// Restarts all pending effects, which another member may or may not have run.

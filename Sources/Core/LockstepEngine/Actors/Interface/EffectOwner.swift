@@ -9,6 +9,9 @@ package protocol EffectOwner: AnyObject {
     /// The number of calls that wait outside the outbox, and count against its limit.
     var heldCalls: Int { get }
 
+    /// True if a method that fails changes nothing, as in an actor by key.
+    var undoesFailedMethods: Bool { get }
+
     /// Returns true if an outcome for which no key waits must not reach the actor.
     func dropsOutcome(of id: EffectID) -> Bool
 

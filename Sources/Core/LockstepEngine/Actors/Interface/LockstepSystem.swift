@@ -53,6 +53,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var leftCount = 0
         /// The first error that has kept the running method from leaving work.
         var leaveFailure: (any Error)?
+        /// The number of the running update's method; nil in a handler.
+        var method: UInt32?
         /// The work for whose room the running timer has to wait.
         var awaitedRoom: DeferredWork?
         /// True inside ``LockstepSystem/checkingLimits(_:)``.
@@ -313,7 +315,7 @@ public final class LockstepSystem: DistributedActorSystem {
 
     private func count(of work: DeferredWork) -> Int {
         let heldCalls = work == .calls ? effectOwner?.heldCalls ?? 0 : 0
-        return running.value.effects.count(of: work) + heldCalls
+        return running.value.effects.count(of: work, heldCalls: heldCalls)
     }
 
     /// True while the replica runs entries of Lockstep 0.1.0, in which a request at a limit threw in the middle of its method.
@@ -330,11 +332,13 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     /// Returns the error with which a method that may leave `work` is refused; nil if the method may run.
-    func refusal(ofMethodLeaving work: DeferredWork) -> LockstepError? {
+    ///
+    /// - Parameter isDueTimer: True for a timer that can stay pending. A timer that has waited for its keys in a shard cannot.
+    func refusal(ofMethodLeaving work: DeferredWork, isDueTimer: Bool) -> LockstepError? {
         let count = count(of: work)
         if case .timer = origin {
-            // Only timers that run make room for timers. A shard holds back the timers of its keys itself.
-            let canWait = work != .timers && effectOwner == nil && !runsFormerLog
+            // Only timers that run make room for timers.
+            let canWait = isDueTimer && work != .timers && !runsFormerLog
             guard canWait, count >= work.limitOfTimers else { return nil }
             running.value.awaitedRoom = work
             return work.refusal(at: count)
@@ -344,16 +348,39 @@ public final class LockstepSystem: DistributedActorSystem {
         return work.refusal(at: count)
     }
 
+    /// Begins the method of an update. Throws if the group has no room for the ``UnseenRequests`` of that method.
+    @usableFromInline
+    func beginMethod(_ method: UInt32, isDueTimer: Bool) throws(LockstepError) {
+        running.value.method = method
+        for request in running.value.effects.unseenRequests.all where request.method == method {
+            guard count(of: request.work) >= request.work.limitOfUnseenRequests else { continue }
+            if let refusal = refusal(ofMethodLeaving: request.work, isDueTimer: isDueTimer) { throw refusal }
+        }
+    }
+
+    /// Ends the method of an update, and returns the first error that has kept that method from leaving work.
+    @usableFromInline
+    func endMethod() -> (any Error)? {
+        running.value.method = nil
+        return takeLeaveFailure()
+    }
+
     /// Returns the work for whose lack of room the last timer has not run, and forgets that work.
     func takeAwaitedRoom() -> DeferredWork? { running.value.awaitedRoom.take() }
 
     /// Throws ``LockstepError/Code/outboxFull`` unless the running update may leave one more piece of work.
+    ///
+    /// A request is refused only if its method handles the error, or is undone. Otherwise the state would lack the work for ever.
     package func checkRoom(for work: DeferredWork) throws(LockstepError) {
         checkMayLeave()
         let count = count(of: work)
         if count >= work.limit { noteLimit() }
-        let bound = running.value.isCheckingLimits ? work.limit : work.capacity
-        guard count < bound else { throw work.refusal(at: count) }
+        let isCheckingLimits = running.value.isCheckingLimits
+        let bound = isCheckingLimits ? work.limit : work.limitOfUnseenRequests
+        if count < bound { return }
+        if isCheckingLimits || effectOwner?.undoesFailedMethods == true { throw work.refusal(at: count) }
+        guard let method = running.value.method else { return }
+        running.value.effects.unseenRequests.note(UnseenRequests.Request(method: method, work: work))
     }
 
     /// Records that the running update could not leave some work, and returns an ID that names no work.

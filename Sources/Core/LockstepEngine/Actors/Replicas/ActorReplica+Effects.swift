@@ -58,6 +58,7 @@ extension ActorReplica {
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
             var delivery = Delivery(header, payload, pending: outcome)
+            delivery.isDueTimer = true
             actor.deliver(&delivery)
         }
         if let work = system.takeAwaitedRoom() {
@@ -137,7 +138,7 @@ extension ActorReplica {
             queue.throttle.note(calls: calls, progress: effects.outbox.callsDone)
         }
         guard driver.runsEffects, !counts.value.isHeld else { return nil }
-        return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
+        return system.withEffects { $0.isIdle ? nil : driver.drive(&$0, heldCalls: heldCalls) }
     }
 
     package func replanTimers() -> Timestamp? {

@@ -6,6 +6,8 @@ public struct Delivery: Sendable {
     @usableFromInline var reader: WireReader
     @usableFromInline let pending: PendingReply?
     @usableFromInline let isEncoded: Bool
+    /// True for the call of a timer that stays pending if the outbox refuses that call.
+    @usableFromInline var isDueTimer = false
     private var encoded: Encoded?
 
     /// An answer in one word, because few calls have one.

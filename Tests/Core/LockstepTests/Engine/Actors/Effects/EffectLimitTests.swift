@@ -41,7 +41,13 @@ distributed actor Mailroom {
 
     distributed func sendThroughExtension(_ count: Int) { postMany(count) }
 
+    distributed func sendThroughExtensionLater(_ count: Int) { after(.zero).sendThroughExtension(count) }
+
+    distributed func callRefusingMethod() { call(Mailroom.self, "mail").send(0) }
+
     distributed var requestCount: Int { requests }
+
+    func effectFailed(_ failure: EffectFailure) { post(Effect()) }
 
     private func post(_ effect: Effect) {
         requests += 1
@@ -58,12 +64,13 @@ struct EffectLimitTests {
     /// The effects of one update. A node that is at one update for too long leaves.
     private static let part = Outbox.effectsMax / 8
 
+    private static let stall: @Sendable (Mailroom.Effect, EffectID) async throws -> Void = { _, _ in
+        try await Task.sleep(for: .seconds(3600))
+    }
+
     private func withMailroom(_ body: @escaping @Sendable (Mailroom.Handle) async throws -> Void) async throws {
         try await withCluster(of: 1) { nodes in
-            let stall: @Sendable (Mailroom.Effect, EffectID) async throws -> Void = { _, _ in
-                try await Task.sleep(for: .seconds(3600))
-            }
-            try await body(nodes[0].host("mail", performing: stall) { Mailroom(actorSystem: $0) })
+            try await body(nodes[0].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) })
         }
     }
 
@@ -115,13 +122,32 @@ struct EffectLimitTests {
         }
     }
 
-    @Test("Requests that the macro cannot see fail their call at twice the limit")
+    @Test("A method whose requests the macro cannot see loses no effect, and is refused from twice the limit on")
     func staysBounded() async throws {
+        try await withCluster(of: 2) { nodes in
+            let first = try await nodes[0].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
+            for _ in 0..<17 { try await first.sendThroughExtension(Self.part) }
+            let second = try await nodes[1].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
+            try await first.sendThroughExtensionLater(1)
+            for mail in [first, second] {
+                let error = await #expect(throws: LockstepError.self) { try await mail.sendThroughExtension(1) }
+                #expect(error?.code == .outboxFull)
+                #expect(try await mail.requestCount == 17 * Self.part)
+                let status = try await mail.group.status()
+                #expect(status.outbox == 17 * Self.part && status.timers == 1)
+            }
+            let hash = try await first.group.status(hashingState: true).stateHash
+            #expect(try await second.group.status(hashingState: true).stateHash == hash)
+        }
+    }
+
+    @Test("A handler's effects are kept although the outbox has twice its limit")
+    func keepsEffectsOfHandlers() async throws {
         try await withMailroom { mail in
             for _ in 0..<16 { try await mail.sendThroughExtension(Self.part) }
-            let error = await #expect(throws: LockstepError.self) { try await mail.sendThroughExtension(1) }
-            #expect(error?.code == .outboxFull)
-            #expect(try await mail.group.status().outbox == 2 * Outbox.effectsMax)
+            try await mail.callRefusingMethod()
+            while try await mail.requestCount == 16 * Self.part { try await Task.sleep(for: .milliseconds(1)) }
+            #expect(try await mail.group.status().outbox == 16 * Self.part + 1)
         }
     }
 
