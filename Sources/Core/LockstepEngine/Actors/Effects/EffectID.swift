@@ -38,7 +38,7 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
 
 /// A call of another group, or an external effect, that has failed for good, with the reason.
 public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The identifier of the call or effect that failed.
+    /// The identifier of the call or effect that failed, or of a timer that was skipped with its canary.
     public let id: EffectID
     /// The error's description, cut to 512 bytes.
     public let reason: String

@@ -10,6 +10,9 @@ struct Timers {
         let due: Timestamp
         /// The message of the call.
         let call: [UInt8]
+
+        /// True if the timer calls no method, and tells the actor that a canary's end has cost it the original timer.
+        var reportsFailure: Bool { call.withUnsafeBytes { CallHeader($0)?.method } == RuntimeMethod.completion }
     }
 
     /// A timer's place in the order of time.

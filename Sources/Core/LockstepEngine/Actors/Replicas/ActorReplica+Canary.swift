@@ -36,12 +36,28 @@ extension ActorReplica {
         let error = Self.skipped("\"\(Self.name(of: header.method))\"")
         nonisolated(unsafe) let replica = self
         let reply: PendingReply? = if case .reply(let reply) = waiting { reply } else { nil }
-        actor.inIsolation { replica.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
+        if header.kind == .timer, let place: EffectID.Place = try? header.origin(of: message.payload) {
+            report(skippedTimer: place, error)
+        } else {
+            actor.inIsolation { replica.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
+        }
         guard MessagePart(message.payload)?.isLast != false else { return }
         logger.error(
             "an update was not run, because the process of another replica ended while it ran it",
             metadata: ["method": "\(Self.name(of: header.method))", "bytes": "\(message.payload.count)"])
         reply?.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
+    }
+
+    /// Replaces a skipped timer by a timer that tells the actor of the failure. The handler thus runs on the next canary first.
+    ///
+    /// If that second timer is skipped too, it is dropped, so that a handler that crashes does not end one process after the other.
+    private func report(skippedTimer place: EffectID.Place, _ error: LockstepError) {
+        guard let timer = system.withEffects({ $0.timers.take(place) }), !timer.reportsFailure else { return }
+        let failure = PlacedOutcome(place: place, outcome: EncodedOutcome(reason: error.message, code: error.code))
+        var message = CallArguments()
+        message.begin(CallHeader(.call, method: RuntimeMethod.completion, stamp: timer.due.nanoseconds))
+        message.add(encodedBytes: WireWriter.bytes(ofPlain: failure))
+        system.withEffects { $0.timers.putBack(Timers.Timer(due: timer.due, call: message.bytes), at: place) }
     }
 
     /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:

@@ -57,6 +57,9 @@ extension ActorReplica {
         defer { system.origin = .task }
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
+            guard header.method != RuntimeMethod.completion else {
+                return noteCompletion(header.arguments(in: payload), on: actor)
+            }
             var delivery = Delivery(header, payload, pending: outcome)
             delivery.isDueTimer = true
             actor.deliver(&delivery)
@@ -86,9 +89,9 @@ extension ActorReplica {
         }
     }
 
-    /// Reports the outcome of a call that a shard had postponed.
+    /// Reports the outcome of a call that a shard had postponed, or of a timer that was skipped.
     func noteCompletion(_ arguments: UnsafeRawBufferPointer, on actor: isolated Actor) {
-        // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
+        // Only the runtime writes these bytes, and the user's result stays encoded inside them.
         if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
             note(call.outcome, of: call.place, on: actor)
         }

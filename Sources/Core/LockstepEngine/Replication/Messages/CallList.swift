@@ -70,7 +70,8 @@ extension CallHeader {
         _ body: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer) throws(Failure) -> Void
     ) throws(Failure) {
         try CallList.forEach(of: method, in: arguments(in: payload)) { method, arguments throws(Failure) in
-            if method != RuntimeMethod.completion || kind != .forwarded { try body(method, arguments) }
+            let isCompletion = method == RuntimeMethod.completion && (kind == .forwarded || kind == .timer)
+            if !isCompletion { try body(method, arguments) }
         }
     }
 

@@ -7,6 +7,7 @@ import Testing
 @Replicated
 private distributed actor Fragile {
     private var values: [Int] = []
+    private var failed: [EffectFailure] = []
 
     distributed func add() -> Int {
         values.append(values.count)
@@ -19,7 +20,11 @@ private distributed actor Fragile {
         return values[index]
     }
 
-    distributed func readLater(at index: Int) { after(.milliseconds(1)).value(at: index) }
+    distributed func readLater(at index: Int) -> EffectID { after(.milliseconds(1)).value(at: index) }
+
+    @Query distributed func failures() -> [EffectFailure] { failed }
+
+    func effectFailed(_ failure: EffectFailure) { failed.append(failure) }
 }
 
 extension ProcessTests {
@@ -37,11 +42,15 @@ extension ProcessTests {
             }
         }
 
-        @Test("A timer that crashed the canary does not run again", arguments: CanarySetting.allCases)
+        @Test("A timer that crashed the canary does not run again, and its actor is told", arguments: CanarySetting.allCases)
         func isNotRunAgainByATimer(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { _, nodes, groups in
-                try await groups[0].readLater(at: 100)
+                let timer = try await groups[0].readLater(at: 100)
                 for try await view in nodes[0].membership.views where view.members.count == 2 { break }
+                while try await groups[1].failures().isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+                let failures = try await groups[0].failures()
+                #expect(failures.map(\.id) == [timer])
+                #expect(failures.allSatisfy { $0.reason.hasPrefix("replicaCrashed") })
                 #expect(try await groups[1].add() == 2)
                 #expect(try await groups[1].group.status().timers == 0)
             }
