@@ -16,6 +16,7 @@ final class Server {
     let broadcaster: Broadcaster
     let waiters = Waiters()
     let subscribers = Subscribers()
+    var scriptChannels = ScriptChannels()
     /// The 40 hexadecimal digits by which clients notice a restart.
     let runID = ByteString(Int.random(in: 0 ... .max)).sha1.description
     let started = ContinuousClock.now

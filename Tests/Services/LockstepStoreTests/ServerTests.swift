@@ -101,6 +101,50 @@ struct ServerTests {
         }
     }
 
+    @Test("PUBLISH tells a script the number of receivers, and the script runs once", arguments: [1, 4], [0, 40])
+    func publishingInScripts(shards: Int, otherChannels: Int) async throws {
+        try await withStore(shards: shards) { store in
+            let subscriber = try RedisClient(store.servers[0])
+            try await subscriber("SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE news")
+            for index in 0..<otherChannels { try await subscriber("SUBSCRIBE other\(index)") }
+            let client = store.clients[1]
+            let source = """
+                local count = redis.call('incr', KEYS[1])
+                return {count, redis.call('publish', ARGV[1], count), redis.call('spublish', 'news', count),
+                    redis.call('publish', 'none' .. count, ''), redis.pcall('publish', 'silent' .. count, '')}
+                """
+            let script = { ["EVAL", source, "1", "count", $0] }
+            #expect(
+                try await client.replies(to: [script("news"), script("sport"), ["INCR", "count"], script("notes")])
+                    == ["[1, 2, 1, 1, 0]", "[2, 0, 1, 1, 0]", "3", "[4, 1, 1, 1, 0]"])
+            for beginning in [[["MULTI"]], [["WATCH", "count"], ["MULTI"]]] {
+                try await client("SET count 10", "DEL before")
+                let replies = try await store.clients[2].replies(
+                    to: beginning + [["INCR", "before"], script("news"), ["EXEC"]])
+                #expect(replies.last == "[1, [11, 2, 1, 1, 0]]")
+            }
+            var messages: [String] = []
+            for _ in 0..<4 { messages.append(try await subscriber.reply()) }
+            #expect(
+                messages == ["[message, news, 1]", "[pmessage, n*, news, 1]", "[smessage, news, 1]", "[pmessage, n*, none1, ]"])
+        }
+    }
+
+    @Test("A script that publishes on a channel among its arguments takes one update from its second call on")
+    func publishingInOneUpdate() async throws {
+        try await withStore(nodes: 1) { store in
+            let subscriber = try RedisClient(store.servers[0])
+            for index in 0..<40 { try await subscriber("SUBSCRIBE lock\(index)") }
+            let unlock = { ["EVAL", "return redis.call('publish', KEYS[1], 'free')", "1", "lock\($0 as Int)"] }
+            let shard = try await store.namespaces[0].shards.shards.shard(0).group
+            #expect(try await store.clients[0].replies(to: [unlock(0)]) == ["1"])
+            let before = try await shard.status().updates
+            for index in 1...20 { #expect(try await store.clients[0].replies(to: [unlock(index)]) == ["1"]) }
+            // The end of each delivery to the subscribers is an update too.
+            #expect(try await shard.status().updates - before <= 2 * 20 + 1)
+        }
+    }
+
     @Test(
         "The messages of scripts and transactions arrive in the order of their writes, and before the client's later messages"
     )

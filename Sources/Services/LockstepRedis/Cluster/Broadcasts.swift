@@ -27,7 +27,7 @@ extension Topic {
 /// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
 /// addresses. It is in memory, so publishing waits for no disk.
 ///
-/// Level 2 adds the posts about settings, about used keys, and of a server that stops.
+/// Level 2 adds the posts about settings, about used keys, and of a server that stops, and the receivers for scripts.
 @Replicated(level: 2)
 distributed actor Broadcasts: ViewAware {
     @Wire
@@ -51,6 +51,9 @@ distributed actor Broadcasts: ViewAware {
         /// The messages of a shard have arrived, and have these numbers of receivers.
         case delivered(ticket: UInt64, counts: [Topic: Int])
     }
+
+    /// The most topics that a script's request carries although the script has not asked for them.
+    private static let fewTopicsMax = 16
 
     /// The numbers of subscribers, by the incarnation of their node.
     private var subscribers = ReplicatedSortedMap<Topic, [UInt64: Int]>()
@@ -112,6 +115,24 @@ distributed actor Broadcasts: ViewAware {
     @Query distributed func names(of kind: Topic.Kind) -> [ByteString] { topics(of: kind).map(\.name) }
 
     @Query distributed func counts(of topics: [Topic]) -> [Int] { topics.map(count) }
+
+    /// Returns the receivers of at least some channels, or of all channels for nil.
+    @Query distributed func receivers(of channels: [Receivers.Channel]?) -> Receivers {
+        if let channels, subscribers.count > Self.fewTopicsMax {
+            let counts = channels.map { ($0, receiverCount(of: Topic(channel: $0.name, isSharded: $0.isSharded))) }
+            return .ofChannels(Dictionary(counts) { first, _ in first })
+        }
+        var counts: [Receivers.Channel: Int] = [:]
+        var patterns: [ByteString: Int] = [:]
+        for (topic, _) in subscribers {
+            if topic.kind == .pattern {
+                patterns[topic.name] = count(of: topic)
+            } else {
+                counts[Receivers.Channel(topic.name, isSharded: topic.kind == .shardChannel)] = count(of: topic)
+            }
+        }
+        return .ofAll(channels: counts, patterns: patterns)
+    }
 
     /// Returns the address of each node's server, by the node's incarnation.
     @Query distributed func addresses() -> ReplicatedSortedMap<UInt64, NodeAddress> { addressesByIncarnation }

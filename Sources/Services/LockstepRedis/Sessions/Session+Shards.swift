@@ -6,6 +6,9 @@ import NIOCore
 // The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
 // in different shards.
 extension Session {
+    /// The number of times that a request is sent again with just one more channel.
+    private static let missedChannelsMax = 2
+
     func request(_ commands: [[ByteString]]) -> Request {
         let bytesMax = server.replyMemory.remoteBytesMax(fromEachOf: 1)
         var commands = commands
@@ -53,6 +56,12 @@ extension Session {
         let receipt = flags.contains(.publishes) ? server.broadcaster.newReceipt() : nil
         defer { receipt.map(server.broadcaster.discard) }
         request.publisher = receipt?.publisher
+        if flags.includeScripts {
+            request.receivers = .ofChannels([:])
+            if let channels = server.scriptChannels.guess(for: scriptCalls(in: request)) {
+                request.receivers = try await receivers(of: channels, for: Caller(connection: connection))
+            }
+        }
         let response = try await perform(request, by: route, asUpdate: flags.contains(.write), after: attempt)
         return (response, response.hasPublished == true ? await receipt?.wait() ?? [:] : [:])
     }
@@ -66,6 +75,7 @@ extension Session {
         var route = route
         var asUpdate = asUpdate
         var earlier = attempt?.result
+        var missedChannels: [Receivers.Channel] = []
         let caller = attempt?.caller ?? Caller(connection: connection)
         if !subscriber.holdsMessages { connection.flush() }
         while attempt == nil, server.isPaused, asUpdate || server.pause?.holdsReads == true {
@@ -84,6 +94,14 @@ extension Session {
             case .needsScripts(let hashes):
                 request.scripts = try await scripts(hashes)
                 asUpdate = true
+            case .needsReceivers(let channel):
+                let calls = scriptCalls(in: request)
+                server.scriptChannels.note(channel, of: calls)
+                missedChannels.append(channel)
+                // A script may choose another channel in each attempt, so the last attempt gets all subscriptions.
+                let isLastAttempt = missedChannels.count > Self.missedChannelsMax
+                let channels = missedChannels + (server.scriptChannels.guess(for: calls) ?? [])
+                request.receivers = try await receivers(of: isLastAttempt ? nil : channels, for: caller)
             case .elsewhere:
                 server.dispatcher.refreshLayout()
                 if request.watched == nil, Array(request.commands.prefix(2)).count > 1 { return response }
@@ -192,6 +210,17 @@ extension Session {
         // A malformed command gets its error when it runs.
         return request.commands.flatMap { (try? table.command(of: $0))?.positions(in: $0) ?? [] }
             + (request.watched ?? []).map(\.key.keyPosition)
+    }
+
+    private func scriptCalls(in request: Request) -> [[ByteString]] {
+        // A malformed command gets its error when it runs.
+        request.commands.filter { (try? table.command(of: $0))?.runsScript == true }
+    }
+
+    /// Returns the receivers of at least some channels, or of all channels for nil.
+    private func receivers(of channels: [Receivers.Channel]?, for caller: Caller) async throws -> Receivers {
+        let group = server.broadcaster.group
+        return try await caller.hold(isRepeatable: true) { try await group.receivers(of: channels) }
     }
 
     /// Returns the sources of those scripts that shard 0 has.

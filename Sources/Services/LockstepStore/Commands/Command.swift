@@ -26,6 +26,9 @@ package final class Command: Sendable {
         static let undeclaredKeys = Flags(rawValue: 1 << 7)
         /// The command is linear at worst, and from level 5 on counts only the elements that it has visited.
         static let searches: Flags = [linear, Flags(rawValue: 1 << 8)]
+
+        /// True for the flags of a script. The joined flags of other commands can have both parts too.
+        package var includeScripts: Bool { isSuperset(of: [.publishes, .undeclaredKeys]) }
     }
 
     /// The places of a command's keys among its name and arguments.
@@ -89,7 +92,7 @@ package final class Command: Sendable {
     }
 
     /// True for `EVAL`, `FCALL` and their relatives.
-    package var runsScript: Bool { flags.isSuperset(of: [.publishes, .undeclaredKeys]) }
+    package var runsScript: Bool { flags.includeScripts }
 
     /// True if the command uses no state but that of ``keys(in:)``.
     var declaresAllKeys: Bool { !flags.contains(.allKeys) && !flags.contains(.undeclaredKeys) }

@@ -184,13 +184,14 @@ final class Interpreter {
                 try run(command)
                 return reply.bytes.count
             }
-        } catch let limit as LimitReached {
+        } catch {
             keys.state = before.state
             keys.consequences = before.consequences
             scripts = before.scripts
             let undone = exchange(&response, with: before.response)
-            response.hasLackedMemory = undone.hasLackedMemory
             reply.truncate(to: start)
+            guard let limit = error as? LimitReached else { throw error }
+            response.hasLackedMemory = undone.hasLackedMemory
             reply.error(.discarded(because: limit.error))
             return nil
         }

@@ -16,6 +16,8 @@ package struct Request: Codable, Sendable {
     package var scripts: [ByteString]?
     /// The receiver of the messages that the commands publish.
     package var publisher: Publisher?
+    /// The numbers that `PUBLISH` returns to a script. It returns 0 if this is nil, as in an import and in the log of an earlier release.
+    package var receivers: Receivers?
     /// The number of times that the shards have sent the request back although it has named its keys.
     package var conflicts: Int?
     /// The most bytes of a read's reply for which the client's node has memory; nil for ``Reply/bytesMax``.
@@ -125,6 +127,8 @@ package struct Response: Codable, Sendable {
         case needsScripts([ByteString])
         /// The command waits for its keys, for some milliseconds or for ever. It is then repeated with these arguments.
         case blocked(arguments: [ByteString], timeout: Int?)
+        /// A script publishes on a channel that ``Request/receivers`` lacks.
+        case needsReceivers(Receivers.Channel)
     }
 
     /// A `PUBLISH` of a pipeline, whose reply the node replaces by the number of receivers.

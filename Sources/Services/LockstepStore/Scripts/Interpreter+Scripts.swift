@@ -262,12 +262,20 @@ extension Interpreter {
 
     // MARK: - Commands of a node
 
-    /// A shard does not know the subscribers, so the reply is 0. In a transaction, the node replaces that reply.
+    /// A script takes the reply from its request. Outside a script the reply is 0, and the node replaces that reply.
     fileprivate func publish(isSharded: Bool) throws {
         guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
+        var count = 0
+        if isInScript, let receivers = request.receivers {
+            let channel = Receivers.Channel(arguments.all[1], isSharded: isSharded)
+            guard let known = receivers.count(on: channel, work: &keys.work) else {
+                throw Response.Stop.needsReceivers(channel)
+            }
+            count = known
+        }
         announce(.message(arguments.all[2], channel: arguments.all[1], isSharded: isSharded))
         let start = reply.bytes.count
-        reply.integer(0)
+        reply.integer(count)
         guard !isInScript, request.watched == nil else { return }
         let publication = Response.Publication(
             reply: start..<reply.bytes.count, channel: arguments.all[1], isSharded: isSharded)
