@@ -33,6 +33,12 @@ package struct Backup {
             ?? Set(manifest.groups.values.flatMap(\.voterNames) + [manifest.owner.node]).sorted()
     }
 
+    /// Returns the time at which the oldest group was created; nil if no history reaches back to its creation.
+    package func firstCreationTime() throws -> Timestamp? {
+        let times = try store.manifest.groups.keys.compactMap { try store.reader(of: $0).creationTime() }
+        return times.min().map(Timestamp.init(nanoseconds:))
+    }
+
     /// Reads all files, and returns their damage.
     package func findDamage() throws -> [LogError] {
         try store.manifest.groups.keys.sorted().flatMap { try store.reader(of: $0).findDamage() }

@@ -9,7 +9,7 @@ import Testing
 
 extension TestStore {
     /// Returns the number of updates that the first node's replicas have run, once no slot is held and no message is on its way.
-    fileprivate func updateCount() async throws -> UInt64 {
+    func updateCount() async throws -> UInt64 {
         let shards = namespaces[0].shards.shards
         var former: UInt64?
         while true {

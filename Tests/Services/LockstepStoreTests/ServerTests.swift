@@ -136,12 +136,11 @@ struct ServerTests {
             let subscriber = try RedisClient(store.servers[0])
             for index in 0..<40 { try await subscriber("SUBSCRIBE lock\(index)") }
             let unlock = { ["EVAL", "return redis.call('publish', KEYS[1], 'free')", "1", "lock\($0 as Int)"] }
-            let shard = try await store.namespaces[0].shards.shards.shard(0).group
             #expect(try await store.clients[0].replies(to: [unlock(0)]) == ["1"])
-            let before = try await shard.status().updates
+            let before = try await store.updateCount()
             for index in 1...20 { #expect(try await store.clients[0].replies(to: [unlock(index)]) == ["1"]) }
             // The end of each delivery to the subscribers is an update too.
-            #expect(try await shard.status().updates - before <= 2 * 20 + 1)
+            #expect(try await store.updateCount() - before == 2 * 20)
         }
     }
 

@@ -133,6 +133,16 @@ def test_an_idle_store_frees_its_past_and_a_refusal_names_the_earliest_moment():
 
 
 @pytest.mark.quick
+def test_a_moment_before_the_cluster_is_refused_with_the_earliest_moment():
+    before = moment()
+    with WindowStore(nodes=[0]) as store:
+        store.back_up("backup")
+        with refused("had no durable group") as refusal:
+            store.restore("backup", "--until", before)
+        store.restore("backup", "--until", re.search(r"earliest moment of this backup is (\S+Z)", str(refusal.value))[1])
+
+
+@pytest.mark.quick
 def test_no_restore_goes_back_before_the_deletion_of_a_group():
     with WindowStore(nodes=[0]) as store:
         before = moment()

@@ -40,10 +40,16 @@ extension HistoryReader {
 
     /// Returns true if the group was created after a time, and has no updates.
     package func isCreated(after time: Int64) throws -> Bool {
-        guard history.end.version == 0, history.snapshots.first?.position.index == 0 else { return false }
-        var isLater = false
-        try forEachRecord(from: 0, to: 1) { $0.forEachEntry { isLater = $0.time > time } }
-        return isLater
+        guard history.end.version == 0, let creation = try creationTime() else { return false }
+        return creation > time
+    }
+
+    /// Returns the time of the group's first view, in nanoseconds since 1970; nil if the history lacks that view.
+    package func creationTime() throws -> Int64? {
+        guard history.snapshots.first?.position.index == 0 else { return nil }
+        var time: Int64?
+        try forEachRecord(from: 0, to: 1) { $0.forEachEntry { time = $0.time } }
+        return time
     }
 }
 

@@ -68,7 +68,10 @@ struct RestoreCommand: ParsableCommand {
         var restore = try Restore(source, until: moment, for: names, promotions: promotions)
         if anyRelease { restore.allowAnyRelease() }
         guard !restore.histories.isEmpty else {
-            throw ProgramFailure("The cluster had no durable group at that time. Check --until.")
+            let earliest = try source.firstCreationTime() ?? source.moments.upperBound
+            throw ProgramFailure(
+                "The earliest moment of this backup is \((earliest + .nanoseconds(1)).text), because the cluster had no durable group before. Check --until."
+            )
         }
         // All directories are marked first, so that an interrupted restore leaves no node without a directory.
         let directories = try names.map { try DirectoryCopy(on: LocalDisk("\(to)/\($0)")) }
