@@ -3,7 +3,9 @@ extension ActorSchema {
     ///
     /// A method or a property that only one of them has is no difference.
     package func difference(from other: ActorSchema, here: String, there: String) -> String? {
-        difference(from: other, here: here, there: there, rules(beside: other))
+        var rules = rules(beside: other)
+        rules.refusesRenamedFields = true
+        return difference(from: other, here: here, there: there, rules)
             ?? changedDefault(from: other, here: here, there: there) ?? other.changedDefault(
                 from: self, here: there, there: here)
             ?? unevenForms(from: other, here: here, there: there)
@@ -39,7 +41,7 @@ extension ActorSchema {
     package func difference(fromDisk former: ActorSchema) -> String? {
         // A member may roll back until the group's level has risen, and no call has had a new case until then.
         let rules = TypeComparison.Rules(
-            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true)
+            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true, refusesRenamedFields: true)
         return difference(from: former, here: "this release", there: "the disk", rules)
             ?? StateUpgrade.loss(reading: former, by: self)
     }

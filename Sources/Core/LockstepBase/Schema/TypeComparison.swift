@@ -8,6 +8,8 @@ struct TypeComparison {
         var isOneWay = false
         /// True if a `UUID` here may stand for a `UniqueID` there.
         var readsUniqueIDs = false
+        /// True if the two sides share a state, in which a renamed field would lose its value.
+        var refusesRenamedFields = false
     }
 
     let here: String
@@ -88,8 +90,10 @@ struct TypeComparison {
     ) -> String? {
         let names = Dictionary(fields.map { ($0.name, $0.type) }) { first, _ in first }
         let otherNames = Dictionary(others.map { ($0.name, $0.type) }) { first, _ in first }
+        let onlyHere = fields.first { otherNames[$0.name] == nil }
+        let onlyThere = others.first { names[$0.name] == nil }
         // A field that is dropped while another is added may have been renamed, and would lose its value.
-        let mayDropFields = rules.isOneWay && names.keys.allSatisfy { otherNames[$0] != nil }
+        let mayDropFields = rules.isOneWay && onlyHere == nil
         for name in (fields + others.filter { names[$0.name] == nil }).map(\.name) {
             let place = place.inside(".\(name)")
             switch (names[name], otherNames[name]) {
@@ -102,7 +106,11 @@ struct TypeComparison {
             default: break
             }
         }
-        return nil
+        guard rules.refusesRenamedFields, isWhole, othersAreWhole, let onlyHere, let onlyThere else { return nil }
+        return """
+            \(place.words) has the field "\(onlyHere.name)" only on \(here), and "\(onlyThere.name)" only on \(there); keep the \
+            former name of a renamed field in `CodingKeys`, or remove a field in one release and add the other field in the next
+            """
     }
 
     private mutating func difference(

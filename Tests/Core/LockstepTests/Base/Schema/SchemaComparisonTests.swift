@@ -45,6 +45,11 @@ private enum Second {
 
     enum Rank: Int, Codable, Sendable { case low, middle, high }
 
+    struct Signed: Codable, Sendable {
+        var text: String
+        var signer: String?
+    }
+
     struct Titled: Codable, Sendable { var title: String? }
 
     struct Longer: Codable, Sendable {
@@ -146,6 +151,18 @@ struct SchemaComparisonTests {
         #expect(reads(First.Kind.self, Second.Kind.self, ofLevel: 2), "a member may roll back")
         #expect(!reads(Second.Titled.self, First.Note.self), "a renamed field would lose its value")
         #expect(!reads(Second.Rank.self, First.Rank.self))
+    }
+
+    @Test("A renamed optional field is refused by a disk and by a member, because it would lose its values")
+    func renamedOptionalField() {
+        let old = schema(Second.Note.self)
+        let new = schema(Second.Signed.self)
+        #expect(new.difference(fromDisk: old)?.contains("\"signer\" only on this release, and \"author\"") == true)
+        #expect(new.difference(from: old, here: "a", there: "b")?.contains("CodingKeys") == true)
+        #expect(old.difference(asClientOf: new, named: "a") == nil)
+
+        let between = schema(First.Note.self)
+        #expect(between.difference(fromDisk: old) == nil && new.difference(fromDisk: between) == nil)
     }
 
     @Test("A new enum case is found at any depth of an argument")
