@@ -401,6 +401,13 @@ def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_n
         assert region.spawn("promotion", *region.promotion()).wait(TIMEOUT_SECONDS) != 0
         assert 'it lacks updates of "streams.' in region.log("promotion")
         assert region.connect(0)("SET", "a", 1) == "OK"
+        if has_deleted_namesake:
+            region.start_mirror()
+        region.wait_for_mirror()
+        region.kill(*range(3))
+        until(lambda: "No member" in region.log("mirror") or "does not answer" in region.log("mirror"))
+        forced = region.run(*region.promotion(), "--accept-loss")
+        assert 'lacks answered updates of "streams.' in forced and "every update that" not in forced
 
 
 def test_a_mirror_restarts_and_is_promoted_after_its_only_seed_has_left():

@@ -130,9 +130,14 @@ extension Mirror {
     /// Returns the lines that tell an operator which updates a forced promotion may lose, and how the fence is set.
     private func describeLoss(in directory: MirrorDirectory, _ cut: [String: GroupHistory]) -> String {
         var lines: [String] = []
+        let lacking = directory.record.dormantLogs?.groups(aheadOf: cut) ?? []
+        for group in lacking {
+            lines.append("The mirror lacks answered updates of \"\(group)\", because no member hosted that group.")
+        }
         if let time = directory.record.completeUntil {
+            let scope = lacking.isEmpty ? "every update" : "every update of the other groups"
             lines.append(
-                "The mirror has every update that was answered before \(timeText(time)). Later updates may be lost.")
+                "The mirror has \(scope) that was answered before \(timeText(time)). Later updates may be lost.")
         } else {
             lines.append("Updates after these may be lost.")
         }
@@ -176,7 +181,7 @@ extension Mirror {
         follower.recordTimeOfCut()
 
         let problem: String
-        if let dormant = follower.dormantGroup(aheadOf: cut) {
+        if let dormant = follower.dormantLogs.groups(aheadOf: cut).first {
             problem =
                 "it lacks updates of \"\(dormant)\", which no member hosts. Host that group, or remove it with `lockstep group delete`."
             try resumeCluster(follower)

@@ -15,19 +15,23 @@ extension Follower {
     /// True if a member has confirmed a pause, and has not yet confirmed that it serves again.
     var hasPausedMember: Bool { members.values.contains { $0.service != .serving } }
 
-    /// Returns a group that no member runs, and of which a member's disk has later updates than a cut.
-    ///
-    /// No member can send the updates of such a group, so a promotion would lose them.
-    func dormantGroup(aheadOf cut: [String: GroupHistory]) -> String? {
+    /// The logs of the groups that no member runs, as the connected members have reported them.
+    var dormantLogs: Set<DormantLog> {
         let active = activeGroups
-        for (group, status) in members.values.flatMap(\.groups) where !active.contains(group) {
-            guard case .dormant(let origin, let version) = status else { continue }
-            var mirroredVersion: UInt64 = 0
-            // A history with another origin belongs to a deleted group of the same name.
-            if let history = cut[group], history.stored.vote.origin == origin { mirroredVersion = history.end.version }
-            if version > mirroredVersion { return group }
+        var logs: Set<DormantLog> = []
+        for case (let group, .dormant(let origin, let version)) in members.values.flatMap(\.groups)
+        where !active.contains(group) {
+            logs.insert(DormantLog(group: group, origin: origin, version: version))
         }
-        return nil
+        return logs
+    }
+
+    /// Notes the ``dormantLogs`` in the mirror's record, because a forced promotion cannot ask the members.
+    func recordDormantLogs() {
+        let hostCount = hosts.count
+        let hasAllReports = hostCount > 0 && members.values.count(where: \.isCurrent) >= hostCount
+        let earlier = hasAllReports ? [] : directory.record.dormantLogs ?? []
+        directory.record.dormantLogs = earlier.union(dormantLogs)
     }
 
     /// Tells the paused members to end for good, and waits for their answers. The members leave their cluster when this

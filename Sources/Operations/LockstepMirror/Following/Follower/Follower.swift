@@ -215,6 +215,7 @@ final class Follower {
         renewLeaseLinks()
         attachIfAccepted(by: hosts)
         requestSnapshots()
+        recordDormantLogs()
         // The time of the first cut is recorded at once. Later times wait for a clean-up, to save writes.
         if directory.record.completeUntil == nil { recordTimeOfCut() }
         try cleanUpIfDue(at: time)

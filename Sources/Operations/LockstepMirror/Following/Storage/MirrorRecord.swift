@@ -22,6 +22,8 @@ struct MirrorRecord: Codable, Sendable, Equatable {
     var policies: [String: Mirroring.Policy] = [:]
     /// The cut has all updates that were answered before this time of the primary cluster; nil before the first cut.
     var completeUntil: Int64?
+    /// The logs that the members keep of groups that they do not run. ``completeUntil`` does not hold for those groups.
+    var dormantLogs: Set<DormantLog>?
     /// The number by which a witness recognizes a repeat of this directory's promotion.
     var attempt: UInt64?
     /// True if the primary cluster has ended for good, and the cut has all its updates.
