@@ -432,6 +432,24 @@ struct StreamTests {
         }
     }
 
+    @Test("The group of a Swift consumer keeps its positions however long it is unused")
+    func idleSwiftGroup() async throws {
+        struct Enough: Error {}
+        try await withTestCluster(of: 1) { cluster in
+            let streams = try await hostStreams(on: [cluster["a"]])[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            for value in 1...2 { try await stream.append(value) }
+            await #expect(throws: Enough.self) {
+                try await stream.consume(in: "g") { if case .record(let record) = $0, record.value == 2 { throw Enough() } }
+            }
+            try await cluster.advanceClock(by: .seconds(30 * 86_400))
+            try await streams.coordinator.removeIfIdle("g")
+            #expect(try await stream.positions(of: "g") == [0: 1])
+            try await streams.deleteGroup("g")
+            #expect(try await stream.positions(of: "g").isEmpty)
+        }
+    }
+
     @Test("A reader gets the partitions that are added, and a write that is repeated after the growth is stored once")
     func growth() async throws {
         try await withCluster(of: 3) { nodes in

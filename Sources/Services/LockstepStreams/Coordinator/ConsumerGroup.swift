@@ -141,10 +141,15 @@ package struct ConsumerGroup: Codable, Sendable {
     private(set) var deletedTopics: [String]?
     /// The time of the last change of the group or of its positions, to ``LogLimits/usePrecision``.
     var lastUse: Int?
+    /// True once a Swift consumer has joined. Such a group never expires, because its consumers would repeat or skip records unnoticed.
+    private(set) var isKept: Bool?
     /// The timer of a group of version 0.1.0.
     var alarm = Alarm()
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
+
+    /// The name that Kafka's tools show for the client of a Swift consumer.
+    static let swiftClient = "swift"
 
     // MARK: - Joining
 
@@ -177,6 +182,7 @@ package struct ConsumerGroup: Codable, Sendable {
         let index = knownIndex ?? members.count
         if knownIndex == nil { members.append(joiner) } else { members[index] = joiner }
         kind = joiner.kind
+        if joiner.client == Self.swiftClient { isKept = true }
         if phase != .joining { begin(.joining, at: now) }
         members[index].isWaiting = true
         let nextGeneration = generation + 1

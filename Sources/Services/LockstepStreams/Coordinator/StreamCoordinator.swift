@@ -545,7 +545,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     }
 
     private func isIdle(group name: String, at time: Int) -> Bool {
-        guard let group = groups[name], let lastUse = group.lastUse else { return false }
+        guard let group = groups[name], group.isKept != true, let lastUse = group.lastUse else { return false }
         return group.phase == .empty && lastUse + LogLimits.usePrecision + LogLimits.idleTimeMax < time
     }
 
