@@ -126,7 +126,14 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     }
 
     fileprivate static func decode(_ listing: Store.Listing) throws -> [String: Versioned<Value>] {
-        Dictionary(uniqueKeysWithValues: try listing.items.map { ($0.key, try decode($0.entry)) })
+        var entries: [String: Versioned<Value>] = [:]
+        for item in listing.items where entries.updateValue(try decode(item.entry), forKey: item.key) != nil {
+            throw LockstepError(
+                .decodingFailed,
+                "The map has the key \"\(item.key)\" in two Unicode forms, which a `Dictionary` cannot hold. Remove one of the two keys."
+            )
+        }
+        return entries
     }
 }
 

@@ -18,6 +18,17 @@ struct StoreTests {
         }
     }
 
+    @Test("A map with one key in two Unicode forms fails its listing with an error, until one form is removed")
+    func twoUnicodeForms() async throws {
+        try await withCoordinations(of: 1) { coordinations, _ in
+            let map = coordinations[0].map("names", of: Int.self)
+            for key in ["\u{E9}", "e\u{301}"] { _ = try await map.set(1, for: key) }
+            #expect(await code { _ = try await map.all() } == .decodingFailed)
+            _ = try await map.set(nil, for: "e\u{301}")
+            #expect(try await map.all().count == 1)
+        }
+    }
+
     @Test("A shared counter returns each sum once and rejects an overflow")
     func areCountedTogether() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in

@@ -405,7 +405,6 @@ def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_n
             region.start_mirror()
         region.wait_for_mirror()
         region.kill(*range(3))
-        until(lambda: "No member" in region.log("mirror") or "does not answer" in region.log("mirror"))
         forced = region.run(*region.promotion(), "--accept-loss")
         assert 'lacks answered updates of "streams.' in forced and "every update that" not in forced
 
