@@ -126,7 +126,9 @@ struct ServerTests {
             var messages: [String] = []
             for _ in 0..<4 { messages.append(try await subscriber.reply()) }
             #expect(
-                messages == ["[message, news, 1]", "[pmessage, n*, news, 1]", "[smessage, news, 1]", "[pmessage, n*, none1, ]"])
+                messages == [
+                    "[message, news, 1]", "[pmessage, n*, news, 1]", "[smessage, news, 1]", "[pmessage, n*, none1, ]",
+                ])
         }
     }
 

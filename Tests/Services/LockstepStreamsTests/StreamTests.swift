@@ -440,7 +440,9 @@ struct StreamTests {
             let stream = try await streams.stream("a", of: Int.self)
             for value in 1...2 { try await stream.append(value) }
             await #expect(throws: Enough.self) {
-                try await stream.consume(in: "g") { if case .record(let record) = $0, record.value == 2 { throw Enough() } }
+                try await stream.consume(in: "g") {
+                    if case .record(let record) = $0, record.value == 2 { throw Enough() }
+                }
             }
             try await cluster.advanceClock(by: .seconds(30 * 86_400))
             try await streams.coordinator.removeIfIdle("g")

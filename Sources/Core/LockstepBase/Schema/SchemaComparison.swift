@@ -41,7 +41,8 @@ extension ActorSchema {
     package func difference(fromDisk former: ActorSchema) -> String? {
         // A member may roll back until the group's level has risen, and no call has had a new case until then.
         let rules = TypeComparison.Rules(
-            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true, refusesRenamedFields: true)
+            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true,
+            refusesRenamedFields: true)
         return difference(from: former, here: "this release", there: "the disk", rules)
             ?? StateUpgrade.loss(reading: former, by: self)
     }

@@ -35,7 +35,9 @@ package struct DenialLedger: Codable, Sendable {
     }
 
     /// Returns true if ``usedNames`` lacks a name, and has room for that name.
-    package func takes(usedName name: String) -> Bool { usedNames.count < Denials.countMax && !usedNames.contains(name) }
+    package func takes(usedName name: String) -> Bool {
+        usedNames.count < Denials.countMax && !usedNames.contains(name)
+    }
 
     /// Returns true if all members that host groups have recorded all denials.
     package func isSettled(in view: ClusterView) -> Bool {

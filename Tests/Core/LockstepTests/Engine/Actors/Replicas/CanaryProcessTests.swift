@@ -42,7 +42,9 @@ extension ProcessTests {
             }
         }
 
-        @Test("A timer that crashed the canary does not run again, and its actor is told", arguments: CanarySetting.allCases)
+        @Test(
+            "A timer that crashed the canary does not run again, and its actor is told",
+            arguments: CanarySetting.allCases)
         func isNotRunAgainByATimer(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { _, nodes, groups in
                 let timer = try await groups[0].readLater(at: 100)
