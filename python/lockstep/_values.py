@@ -96,9 +96,11 @@ class _TensorPickler(pickle.Pickler):
 class Pieces:
     """The encoded values for one call of the library. The object keeps their memory alive."""
 
-    __slots__ = ("_buffers", "_kept", "entries")
+    __slots__ = ("_buffers", "_copies_buffers", "_kept", "entries")
 
-    def __init__(self, values: Iterable[object] = ()) -> None:
+    def __init__(self, values: Iterable[object] = (), *, copies_buffers: bool = False) -> None:
+        """With `copies_buffers`, a large array is read when it is added, and not when the library is called."""
+        self._copies_buffers = copies_buffers
         self.entries: list[bytes] = []
         self._kept: list[bytes] = []
         self._buffers: list[memoryview] = []
@@ -108,7 +110,7 @@ class Pieces:
     def _is_inline(self, buffer: pickle.PickleBuffer) -> bool:
         if (memory := buffer.raw()).nbytes <= _INLINE_BYTES_MAX:
             return True
-        self._buffers.append(memory)
+        self._buffers.append(memoryview(bytes(memory)) if self._copies_buffers else memory)
         return False
 
     def _append(self, data: bytes, kind: int) -> None:

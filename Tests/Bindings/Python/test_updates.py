@@ -1,5 +1,6 @@
 import concurrent.futures
 import contextlib
+import ctypes
 import http.client
 import json
 import os
@@ -7,7 +8,9 @@ import signal
 import threading
 
 import lockstep
+import numpy
 import pytest
+from lockstep._values import _PIECE, Pieces, decode
 from served import Served, eventually
 
 APP = """
@@ -133,7 +136,6 @@ def test_a_worker_imports_the_modules_and_loads_the_files_of_its_own_version(pro
     (tmp_path / "language/words.py").write_text("WORD = 'new'")
     assert served.post({"number": 0}) == (200, "old1")
     (tmp_path / "model").write_text("2")
-    os.kill(*served.processes("w:"), signal.SIGKILL)
     eventually(lambda: not served.is_healthy())
     served.reload(text)
     served.wait_for_update()
@@ -165,6 +167,36 @@ def test_a_mapped_file_or_a_computed_import_cannot_change_a_running_version(proc
         os.kill(*served.processes("w:"), signal.SIGKILL)
     eventually(lambda: not served.is_healthy())
     assert served.post({"number": 0}, Lockstep_Timeout="1")[0] == 504
+
+
+@pytest.mark.parametrize("answer", ["read()", "lockstep.BadInput(str(read()))", "1 // (read() - ord('2'))", "(read() for _ in 'a')"])
+def test_no_result_error_or_piece_comes_from_a_model_file_that_has_just_changed(processes, tmp_path, capfd, answer):
+    text = f"""
+        import lockstep, mmap, os
+
+        file = open("{tmp_path}/model")
+        model = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+
+        def read():
+            os.pwrite(os.open("{tmp_path}/model", os.O_WRONLY), b"2", 0)
+            return model[0]
+
+        look_up = lockstep.stage(name="look_up", workers=4)(lambda numbers: [{answer}])
+        app = lockstep.pipeline(name="app", files=["{tmp_path}/model"])(lambda number: look_up(number))
+        """
+    (tmp_path / "model").write_text("1")
+    served = Served(processes, tmp_path, text)
+    with lockstep.connect(served.cluster) as client, pytest.raises(lockstep.TimedOut):
+        client.pipeline("app").within(2)(0)
+    assert 'model" has changed' in capfd.readouterr().err
+
+
+def test_a_large_result_of_a_pipeline_with_files_is_read_before_the_files_are_checked():
+    weights = numpy.zeros(100_000)
+    pieces = Pieces([weights], copies_buffers=True)
+    weights += 1
+    sent = decode(bytearray().join(ctypes.string_at(*_PIECE.unpack(each)[:2]) for each in pieces.entries))
+    assert sent.flags.writeable and not sent.any()
 
 
 def test_a_caller_with_the_old_order_of_parameters_is_refused(processes, tmp_path):

@@ -11,18 +11,23 @@ import traceback
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any
 
+from .. import _forking as forking
 from .._library import Handle, library
 from .._operations import SLICE_SECONDS
 from .._values import CONSUMED, FOR_PLAIN_RESULT, WITHDRAWN, EndOfStream, Endpoint, Item, Pieces, decode
 from ..errors import BadInput
 from ..pipelines import Stage, is_stream
+from .plan import Failure, Files
 from .results import plain_result
+from .sources import check_loaded_files
 
 # A stream pauses while its caller has not consumed this many pieces, or this many bytes.
 _WINDOW_PIECES = 64
 _WINDOW_BYTES = 1 << 20
 # These errors come from a request, so they must not get the worker replaced.
 _ERRORS_OF_INPUT = (TypeError, ValueError, LookupError, AttributeError)
+# The time for which a worker with a changed model file waits for its fork server, which checks the files 20 times a second.
+_STOP_SECONDS = 1
 
 
 class _Request:
@@ -56,10 +61,13 @@ class _Request:
 class Worker:
     """Runs the batches of one stage. A plain function runs outside the event loop, which serves its streams and any `async` stage."""
 
-    def __init__(self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, *, is_last: bool) -> None:
+    def __init__(
+        self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, files: Files, *, is_last: bool
+    ) -> None:
         self._stage = stage
         self._input_count = input_count
         self._version = version
+        self._files = files
         self._is_last = is_last
         self._handle = handle
         self._endpoint = Endpoint(handle, 0)
@@ -166,13 +174,37 @@ class Worker:
         if len(items) == self._input_count and isinstance(error, _ERRORS_OF_INPUT):
             self._reply(items, [error])
         else:
-            library().lockstep_fail(self._handle, items[0][0], _describe(error))
+            description = _describe(error)
+            self._end_if_files_changed()
+            library().lockstep_fail(self._handle, items[0][0], description)
 
     def _reply(self, items: list[Item], results: list[Any]) -> None:
-        pieces = Pieces()
+        pieces = self._new_pieces()
         for (_, _, kind), result in zip(items[:: self._input_count], results, strict=True):
             self._add(result, kind, pieces)
+        self._end_if_files_changed()
         self._endpoint.reply(items[0][0], pieces)
+
+    def _send(self, ticket: int, kind: int, result: Any, *, is_last: bool, is_piece: bool = False) -> int:
+        """Sends the result of one request, or a piece of its stream. Returns the number of bytes."""
+        encoded = self._add(result, kind, self._new_pieces(), is_piece=is_piece)
+        self._end_if_files_changed()
+        self._endpoint.send(ticket, encoded, is_last=is_last)
+        return encoded.size
+
+    def _new_pieces(self) -> Pieces:
+        # A result may be a view of a mapped model file, which must not be read after the check of the files.
+        return Pieces(copies_buffers=bool(self._files))
+
+    def _end_if_files_changed(self) -> None:
+        """Ends this process if a model file has changed. A write sets the time of a file before it changes the contents."""
+        try:
+            check_loaded_files(self._files)
+        except Failure as failure:
+            forking.say(f"Error: {failure}")
+            # The fork server ends all workers at once. If they ended in turn, the request would use up its attempts.
+            time.sleep(_STOP_SECONDS)
+            os._exit(os.EX_CONFIG)
 
     def _add(self, result: Any, kind: int, pieces: Pieces, *, is_piece: bool = False) -> Pieces:
         if not isinstance(result, Exception):
@@ -193,7 +225,7 @@ class Worker:
             if is_stream(result):
                 streams.append(self._stream(ticket, kind, result))
             else:
-                self._endpoint.send(ticket, self._add(result, kind, Pieces()), is_last=True)
+                self._send(ticket, kind, result, is_last=True)
         failures = [each for each in await asyncio.gather(*streams, return_exceptions=True) if isinstance(each, Exception)]
         if failures:
             # Each request has its answer. This only counts against the worker, which may be broken.
@@ -207,14 +239,13 @@ class Worker:
         try:
             while not request.is_withdrawn:
                 piece = await anext(source, EndOfStream) if isinstance(source, AsyncIterator) else next(source, EndOfStream)
-                encoded = self._add(piece, kind, Pieces(), is_piece=True)
-                self._endpoint.send(ticket, encoded, is_last=piece is EndOfStream)
+                size = self._send(ticket, kind, piece, is_last=piece is EndOfStream, is_piece=True)
                 if piece is EndOfStream:
                     return
-                request.unconsumed.append(encoded.size)
+                request.unconsumed.append(size)
                 await request.wait_for_room()
         except Exception as error:
-            self._endpoint.send(ticket, self._add(error, kind, Pieces()), is_last=True)
+            self._send(ticket, kind, error, is_last=True)
             raise
         finally:
             request.stream = None

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import ast
-import contextlib
 import functools
 import hashlib
 import importlib.util
 import inspect
+import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
@@ -57,7 +57,7 @@ def survey_files(paths: Iterable[Path]) -> Files:
     try:
         return {file.absolute(): _facts(file) for file in found}
     except OSError as error:
-        raise Failure(f"One of the pipeline's `files` cannot be read: {error}.") from None
+        raise _unreadable(error) from None
 
 
 def check_files(files: Files) -> None:
@@ -66,18 +66,25 @@ def check_files(files: Files) -> None:
             raise _changed(path)
 
 
-def check_mapped_files(files: Files, processes: Iterable[int]) -> None:
-    """Raises if a file was overwritten that a process has mapped, as safetensors does. The loaded model has then changed too."""
+def check_loaded_files(files: Files) -> None:
+    """Raises if a file has changed under a loaded model, which may have mapped the file, or may read the file at any call."""
     for path, facts in files.items():
-        # A file that is gone, and a process that has ended, cannot change any model.
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if _facts(path) != facts and any(f" {path.resolve()}\n" in Path(f"/proc/{each}/maps").read_text() for each in processes):
+        try:
+            if _facts(path) != facts:
                 raise _changed(path)
+        except FileNotFoundError:
+            continue  # A deleted file cannot change an answer.
+        except OSError as error:
+            raise _unreadable(error) from None
 
 
 def _facts(file: Path) -> tuple[int, int]:
-    status = file.stat()
+    status = os.stat(file)
     return status.st_size, status.st_mtime_ns
+
+
+def _unreadable(error: OSError) -> Failure:
+    return Failure(f"One of the pipeline's `files` cannot be read: {error}.")
 
 
 def _changed(path: Path | str) -> Failure:

@@ -46,7 +46,7 @@ def serve_forks(plan: Plan, number: int) -> int:
     pause_end, signals = 0.0, []
     signal.signal(signal.SIGUSR1, lambda *_: signals.append(1))
     while not signals:
-        sources.check_mapped_files(plan.files, [os.getpid(), *workers])
+        sources.check_loaded_files(plan.files)
         for process, code in list(forking.ended(workers)):
             workers.remove(process)
             forking.say(f'A worker of the stage "{outline.name}" (process {process}) {forking.describe(code)}.')
@@ -104,5 +104,6 @@ def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
         return bool(plan.is_draining[0] or (stops and not plan.host.is_ending[0] and time.monotonic() > stops[0]))
 
     is_last = number == len(pipeline.stages) - 1
-    Worker(pipeline.stages[number], len(pipeline._inputs[number]), worker, descriptor, plan.version, is_last=is_last).run(is_leaving)
+    input_count = len(pipeline._inputs[number])
+    Worker(pipeline.stages[number], input_count, worker, descriptor, plan.version, plan.files, is_last=is_last).run(is_leaving)
     return 0
