@@ -16,6 +16,7 @@ from typing import Any, Self
 
 import torch
 from lightning.fabric.utilities.data import sized_len
+from lightning.pytorch import LightningModule
 from lightning.pytorch.callbacks import ModelCheckpoint
 from lightning.pytorch.loggers import CSVLogger, TensorBoardLogger
 from lightning.pytorch.loggers.csv_logs import ExperimentWriter
@@ -30,6 +31,7 @@ from torch import Tensor
 from torchmetrics import Metric
 
 from .torch import _ranks
+from .torch._attributes import Attributes, Snapshot
 from .torch._gradients import Gradients
 from .torch._job import Job
 from .torch._replica import Replica
@@ -192,6 +194,8 @@ class ElasticStrategy(ParallelStrategy):
         # The batches since the last step of the optimizer, and the number of their first round.
         self._batches: list[Batch] = []
         self._first_round = 0
+        # The attributes with which `training_step` has begun in each of these rounds.
+        self._snapshots: dict[int, Snapshot] = {}
         # True while this rank runs another rank's batch only to make the same calls, in the last round of an epoch.
         self._is_padding = False
         self._is_in_training_step = False
@@ -297,6 +301,7 @@ class ElasticStrategy(ParallelStrategy):
         options |= {f"hyperparameter {name}": each for name, each in self.lightning_module.hparams.items() if isinstance(each, int | float)}
         options["callbacks"] = [each.state_key for each in trainer.callbacks]
         counters = _Counters(trainer, self._job)
+        self._attributes = Attributes(self._job, self._objects_of_user, ignored=set(vars(LightningModule())))
         replica = Replica(
             self._job,
             self.lightning_module,
@@ -305,9 +310,16 @@ class ElasticStrategy(ParallelStrategy):
             options=options | self._sampler._description(),
             seek=lambda seconds: self._sampler._seek(*self._next_round, seconds),
             prepare=counters.replay_epochs,
+            attributes=self._attributes,
         )
         replica.join()
         return replica
+
+    def _objects_of_user(self) -> dict[str, object]:
+        """Returns the modules and the user's own callbacks. The state of a metric belongs to one rank."""
+        modules = {name: each for name, each in self.lightning_module.named_modules(prefix="self") if not isinstance(each, Metric)}
+        callbacks = {f"callbacks[{place}]": each for place, each in enumerate(self._trainer.callbacks)}
+        return modules | {name: each for name, each in callbacks.items() if not type(each).__module__.startswith("lightning.")}
 
     def _begin_round(self) -> Any:
         """Returns this rank's next batch. The first round after a step of the optimizer begins the next step."""
@@ -319,14 +331,18 @@ class ElasticStrategy(ParallelStrategy):
         if number % trainer.accumulate_grad_batches == 0:
             self._replica.begin_step(trainer.global_step, checksum_of(batches))
             self._batches = []
+            self._snapshots = {}
             self._first_round = number
         self.set_world_ranks()
+        self._round = number
         self._batches += batches
         self._is_padding = self._job.rank >= len(batches)
         self._batch = batches[self._job.rank % len(batches)]
         return self._batch.load()
 
     def training_step(self, *arguments: Any, **keywords: Any) -> Any:
+        if self._round not in self._snapshots:
+            self._snapshots[self._round] = self._attributes.snapshot()
         self._is_in_training_step = True
         try:
             with self._batch.seeded():
@@ -360,7 +376,8 @@ class ElasticStrategy(ParallelStrategy):
         """Adds the gradients of a dead rank's batch. The other ranks are not in `training_step`, so it must make no collective."""
         module = self.lightning_module
         with contextlib.ExitStack() as stack:
-            stack.callback(setattr, module, "_current_fx_name", module._current_fx_name)
+            # A counter in `training_step` must have the value that the dead rank would have seen, and must advance once in a round.
+            stack.enter_context(self._attributes.rewound(self._snapshots[batch_index]))
             stack.callback(setattr, self, "_batch", self._batch)
             stack.callback(setattr, self, "_is_standing_in", False)
             # The values of the step are those on which all ranks have agreed.

@@ -73,6 +73,15 @@ def test_a_death_does_not_change_the_weights_of_a_changing_setup(run, setup):
         assert (killed[:7], killed[-7:]) == (calm[:7], calm[-7:])
 
 
+def test_lightning_gives_a_restarted_rank_the_plain_attributes_and_names_those_that_are_lost(run, capfd):
+    for fate in ("calm", "kill"):
+        assert run("with_attributes.py", fate) == 0
+    torch.testing.assert_close(*([torch.load(f"{fate}-{rank}.pt") for rank in range(3)] for fate in ("kill", "calm")))
+    assert re.findall(r"Warning: Rank (.) was restarted without the present values of (.*), which", capfd.readouterr().err) == [
+        (rank, '"self.last_loss"') for rank in "01"
+    ]
+
+
 def test_a_rank_that_hangs_in_the_last_save_is_killed_and_the_next_rank_saves(run, capfd):
     source = """
         import os, pathlib, signal, lockstep.torch, torch

@@ -13,6 +13,7 @@ import torch
 from .. import errors
 from ..launching import progress
 from . import _checksums, _ranks
+from ._attributes import Attributes
 from ._job import Job, ranks_of, stranded
 from ._transfer import SourceLost, transfer
 
@@ -56,6 +57,7 @@ class Replica:
         seek: Callable[[float], bool],
         prepare: Callable[[Any], None] = lambda _: None,
         shared: Sequence[Stateful] = (),
+        attributes: Attributes | None = None,
         minimum_size: int = 1,
         keeps_own_buffers: bool = False,
     ) -> None:
@@ -67,6 +69,7 @@ class Replica:
             seek: Moves the data to the position of the counters. Returns False if some seconds were not enough.
             prepare: Gets the state of the counters, before this rank loads any state.
             shared: Further objects, which a newcomer takes from the others and which are compared.
+            attributes: The plain attributes, which a newcomer takes from the others at its first step.
         """
         if any(hasattr(each, "device_mesh") for each in module.parameters()) or any(hasattr(each, "process_group") for each in optimizers):
             raise ValueError("The model or its optimizer is sharded, so a dead rank's part would be lost. Use the plain backend instead.")
@@ -78,6 +81,7 @@ class Replica:
         self._prepare = prepare
         self._live: set[int] = set()
         self._shared = shared
+        self._attributes = attributes
         self._minimum_size = minimum_size
         self._keeps_own_buffers = keeps_own_buffers
         self._steps_begun = 0
@@ -148,6 +152,8 @@ class Replica:
             # The shared objects may be large, so they are compared at the steps 1, 2, 4, 8 and so on.
             if has_newcomers or self._steps_begun.bit_count() == 1:
                 self._compare_shared(f"at step {step}")
+                if self._attributes:
+                    self._attributes.share()
 
     @contextlib.contextmanager
     def _leaving_on_error(self) -> Iterator[None]:
