@@ -11,6 +11,7 @@ import contextlib
 import csv
 import datetime
 import inspect
+import warnings
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Self
 
@@ -44,6 +45,8 @@ _COMPARED_OPTIONS = (
     *("max_epochs", "max_steps", "num_training_batches", "val_check_interval", "check_val_every_n_epoch", "limit_val_batches"),
     *("accumulate_grad_batches", "gradient_clip_val", "gradient_clip_algorithm", "precision"),
 )
+# The hooks of the training in which a module can log, and which have no batch.
+_HOOKS_OF_EPOCH = ("on_train_start", "on_train_epoch_start", "on_train_epoch_end")
 _REDUCTIONS: dict[str, Callable[[Tensor], Tensor]] = {
     "sum": lambda values: values.sum(0),
     "mean": lambda values: values.sum(0) / len(values),
@@ -138,6 +141,55 @@ class _Counters:
         for each, saved in zip(self._objects(), state["objects"], strict=True):
             if saved:
                 each.load_state_dict(saved)
+
+
+class _Coverage:
+    """Warns of the training metrics that lack some batches of an epoch. Each rank adds up its own batches, and the sums die with it."""
+
+    def __init__(self, trainer: Any, job: Job) -> None:
+        self._trainer = trainer
+        self._job = job
+        self._unsynchronized: set[str] = set()
+        self._epoch: int | None = None
+        # The number of batches that the epoch has had on all ranks.
+        self._count = 0
+        # The numbers of the batches that this process has run with their hooks, and of those that it has run for a dead rank.
+        self._own: set[int] = set()
+        self._adopted: set[int] = set()
+
+    def begin_round(self, epoch: int, count: int) -> None:
+        """Reports on the previous epoch if it has ended. `count` is the number of batches of the epoch, including those of this round."""
+        if epoch != self._epoch:
+            self.end_epoch()
+        self._epoch = epoch
+        self._count = count
+
+    def add(self, batch: Batch, *, is_adopted: bool) -> None:
+        (self._adopted if is_adopted else self._own).add(batch.place[-1])
+
+    def end_epoch(self) -> None:
+        """All ranks that have run a round of the epoch call this method, before they admit a further rank."""
+        if self._epoch is None:
+            return
+        reports = _ranks.gather(self._job, (self._own, self._adopted)).values()
+        with_hooks = {number for own, _ in reports for number in own}
+        trained = with_hooks.union(*(adopted for _, adopted in reports))
+        self._own = set()
+        self._adopted = set()
+        if self._job.position != 0:
+            return
+        results = [each for each in self._trainer.fit_loop.epoch_loop._results.values() if each.meta.on_epoch]
+        covered = {each.meta.name: len(trained if each.meta.fx == "training_step" else with_hooks) for each in results}
+        if partial := [f'"{name}" ({count} of {self._count} batches)' for name, count in covered.items() if count < self._count]:
+            warnings.warn(
+                f"In epoch {self._epoch}, these training metrics may cover only a part of the batches, because a rank has died or was "
+                f"restarted: {', '.join(partial)}. Let callbacks and schedulers monitor a metric of the validation, which is exact.",
+                stacklevel=1,
+            )
+        local = {each.meta.name for each in results if each.is_tensor and not each.meta.sync.should and each.meta.fx not in _HOOKS_OF_EPOCH}
+        if self._job.size > 1 and (names := sorted(local - self._unsynchronized)):
+            self._unsynchronized |= local
+            warnings.warn(f"The training metrics {names} cover only the batches of one rank. Log them with `sync_dist=True`.", stacklevel=1)
 
 
 class _AppendingWriter(ExperimentWriter):
@@ -276,6 +328,7 @@ class ElasticStrategy(ParallelStrategy):
             )
         self._replica = None
         self._gradients = Gradients(self._job, self.lightning_module, shares_buffers=True)
+        self._coverage = _Coverage(self._trainer, self._job)
         ElasticStrategy._fitting = self
         for metric in self.lightning_module.modules():
             if isinstance(metric, Metric):
@@ -284,6 +337,7 @@ class ElasticStrategy(ParallelStrategy):
 
     def on_train_end(self) -> None:
         if self._replica:
+            self._coverage.end_epoch()
             self._replica.finish()
         self.barrier()
 
@@ -328,6 +382,7 @@ class ElasticStrategy(ParallelStrategy):
         epoch, number = self._next_round
         if not (batches := self._sampler._round(epoch, number)):
             raise StopIteration
+        self._coverage.begin_round(epoch, number * self._job.size + len(batches))
         if number % trainer.accumulate_grad_batches == 0:
             self._replica.begin_step(trainer.global_step, checksum_of(batches))
             self._batches = []
@@ -343,6 +398,7 @@ class ElasticStrategy(ParallelStrategy):
     def training_step(self, *arguments: Any, **keywords: Any) -> Any:
         if self._round not in self._snapshots:
             self._snapshots[self._round] = self._attributes.snapshot()
+        self._coverage.add(self._batch, is_adopted=self._is_standing_in)
         self._is_in_training_step = True
         try:
             with self._batch.seeded():

@@ -14,6 +14,7 @@ import itertools
 import json
 import os
 import sys
+import warnings
 from collections.abc import Iterator
 from typing import Any
 
@@ -42,6 +43,8 @@ _OWN_OPTIONS = (
     *("output_dir", "logging_dir", "run_name", "resume_from_checkpoint", "local_rank", "disable_tqdm", "log_level", "report_to"),
     *("dataloader_num_workers", "dataloader_prefetch_factor", "_name_or_path", "architectures", "transformers_version"),
 )
+# The entries that Trainer's own `log` adds.
+_ADDED_BY_LOG = ("epoch", "step", "num_input_tokens_seen", "train_runtime", "train_tokens_per_second")
 
 
 @dataclasses.dataclass
@@ -179,7 +182,13 @@ class Trainer(transformers.Trainer):
         if trial is not None:
             raise ValueError("Lockstep's Trainer has no search for hyperparameters. Run one job for each trial.")
         self._replica: Replica | None = None
-        with _replacing(self, "training_step", self._train_round), _replacing(self, "_save_checkpoint", self._save_on_first_rank):
+        self._is_in_batch = False
+        self._partial_metrics: set[str] = set()
+        with (
+            _replacing(self, "training_step", self._train_round),
+            _replacing(self, "_save_checkpoint", self._save_on_first_rank),
+            _replacing(self, "log", self._log_and_warn),
+        ):
             output = super().train(None if self._job.is_late else resume_from_checkpoint, None, *arguments, **keywords)
         # The program goes on to save the model on the first rank, which therefore must be a live rank.
         if self._replica:
@@ -260,7 +269,9 @@ class Trainer(transformers.Trainer):
         for number in self._gradients.accumulate(len(self._batches), 1 / size, [totals]):
             batch = self._batches[number].load()
             with seeded(self.args.seed, self.state.global_step, number, 0):
+                self._is_in_batch = True
                 loss = training_step(model, batch, num_items_in_batch)
+                self._is_in_batch = False
             super()._track_num_input_tokens(batch)
             totals += totals.new_tensor([float(loss), self.floating_point_ops(batch), self.state.num_input_tokens_seen - tokens_before])
             self.state.num_input_tokens_seen = tokens_before
@@ -280,6 +291,22 @@ class Trainer(transformers.Trainer):
         super()._maybe_log_save_evaluate(*arguments, **keywords)
         if has_work:
             self._agree_on_control()
+
+    def _log_and_warn(self, log: Any, logs: dict[str, float], *arguments: Any, **keywords: Any) -> None:
+        """Logs, and warns once of each training metric of a subclass. Only the subclass knows how the values of ranks would combine."""
+        is_of_training = self._is_in_batch or "loss" in logs or "train_loss" in logs
+        complete = set() if self._is_in_batch else set(logs)
+        first = len(self.state.log_history)
+        log(logs, *arguments, **keywords)
+        logged = {name for entry in self.state.log_history[first:] for name in entry}
+        names = logged.difference(complete, _ADDED_BY_LOG, self._partial_metrics)
+        if names and is_of_training and self._job.size > 1 and self._job.position == 0:
+            self._partial_metrics |= names
+            warnings.warn(
+                f"The training metrics {sorted(names)} of {type(self).__name__} cover only the batches of the oldest rank, and not "
+                f"those of all {self._job.size} ranks. Use the metrics of an evaluation where you need exact values.",
+                stacklevel=1,
+            )
 
     def _agree_on_control(self) -> bool:
         """Lets all ranks stop, log, evaluate or save if a callback of one rank asks for that. Returns True if any rank does."""

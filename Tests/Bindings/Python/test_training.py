@@ -82,6 +82,55 @@ def test_lightning_gives_a_restarted_rank_the_plain_attributes_and_names_those_t
     ]
 
 
+def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):
+    source = """
+        import os, lightning, lockstep.lightning, torch
+        class Model(lightning.LightningModule):
+            def __init__(self):
+                super().__init__()
+                self.layer = torch.nn.Linear(1, 1)
+            def training_step(self, batch):
+                if os.environ["RANK"] == "0" and self.global_step == 6:
+                    os.kill(os.getpid(), 9)
+                self.log("shared", batch.mean(), on_epoch=True, sync_dist=True)
+                self.log("local", batch.mean(), on_step=False, on_epoch=True)
+                self.log("of a step", batch.mean())
+                return self.layer(batch).sum()
+            def configure_optimizers(self):
+                return torch.optim.SGD(self.parameters())
+        trainer = lightning.Trainer(strategy=lockstep.lightning.ElasticStrategy(), max_epochs=3, logger=False)
+        trainer.fit(Model(), torch.utils.data.DataLoader(torch.ones(8, 1)))
+        """
+    assert run(write(source), ranks=2) == 0
+    output = capfd.readouterr().err
+    assert re.findall(r'In epoch (.), these training metrics .* "shared" \((.*?)\)', output) == [("1", "6 of 8 batches")]
+    # Each of the two ranks is the oldest for a while.
+    assert output.count("The training metrics ['local'] cover only the batches of one rank") == 2
+    assert "of a step" not in output
+
+
+def test_trainer_says_once_that_the_metrics_of_a_subclass_cover_one_rank(run, capfd):
+    source = """
+        import lockstep.transformers, torch, transformers
+        class Collecting(transformers.Trainer):
+            def compute_loss(self, model, inputs, **_):
+                self.log({"direct": 1.0})
+                return model(inputs["input"]).sum()
+            def log(self, logs, *arguments):
+                super().log(logs | ({"collected": 1.0} if "loss" in logs else {}), *arguments)
+        class Trainer(lockstep.transformers.Trainer, Collecting):
+            pass
+        options = {"use_cpu": True, "max_steps": 3, "logging_steps": 1, "include_num_input_tokens_seen": "all"}
+        arguments = lockstep.transformers.TrainingArguments("output", **options)
+        Trainer(torch.nn.Linear(1, 1), arguments, train_dataset=[{"input": torch.ones(1)}] * 64).train()
+        """
+    assert run(write(source), ranks=2, PYTHONWARNINGS="always::UserWarning") == 0
+    assert re.findall(r"Warning: The training metrics (.*) of Trainer cover only", capfd.readouterr().err) == [
+        "['direct']",
+        "['collected']",
+    ]
+
+
 def test_a_rank_that_hangs_in_the_last_save_is_killed_and_the_next_rank_saves(run, capfd):
     source = """
         import os, pathlib, signal, lockstep.torch, torch
