@@ -115,6 +115,7 @@ class _Counters:
             for epoch in range(trainer.current_epoch + 1, state["epoch"] + 1):
                 trainer.fit_loop.epoch_progress.current.processed = epoch
                 trainer.fit_loop.epoch_progress.current.completed = epoch
+                trainer._logger_connector.reset_results()
                 if epoch == state["epoch of the loader"]:
                     self._reload_data()
                 call._call_callback_hooks(trainer, "on_train_epoch_start")
@@ -143,6 +144,45 @@ class _Counters:
                 each.load_state_dict(saved)
 
 
+def _is_synchronized(result: Any) -> bool:
+    """Returns True for a number that was logged with `sync_dist=True`."""
+    return bool(result.is_tensor and result.meta.sync.should and not result.meta.sync.rank_zero_only)
+
+
+def _combine_results(job: Job, results: Any) -> None:
+    """Computes the logged metrics of an epoch by their names. Lightning goes by their order, which may differ on a restarted rank."""
+    own = {key: each for key, each in results.valid_items() if each.meta.on_epoch and _is_synchronized(each)}
+    reports = _ranks.gather(job, {key: each.metric_state for key, each in own.items()}).values()
+    for key, result in own.items():
+        states = [report[key] for report in reports if key in report]
+        values = torch.stack([each["value"] for each in states])
+        if result.meta.is_mean_reduction:
+            result._computed = values.sum(0) / sum(each["cumulated_batch_size"] for each in states)
+        else:
+            result._computed = _REDUCTIONS[result.meta.sync.op](values)
+    # All ranks are about to log these metrics anew, and so get the same order.
+    for key in [key for key, each in results.items() if each.meta.fx == "on_train_epoch_end"]:
+        del results[key]
+
+
+@contextlib.contextmanager
+def _without_metrics(trainer: Any) -> Iterator[None]:
+    """Keeps the batch of a `with` statement out of the metrics that the ranks combine at the end of the epoch."""
+
+    def metrics() -> list[Any]:
+        logged = [each for each in trainer._results.values() if each.meta.on_epoch and _is_synchronized(each)]
+        return logged + [each for each in trainer.lightning_module.modules() if isinstance(each, Metric)]
+
+    def copied(state: dict[str, Any]) -> dict[str, Any]:
+        return {name: each.clone() if isinstance(each, Tensor) else list(each) for name, each in state.items()}
+
+    states = {id(each): copied(each.metric_state) for each in metrics()}
+    yield
+    for metric in metrics():
+        for name, value in (states.get(id(metric)) or copied(metric._defaults)).items():
+            setattr(metric, name, value)
+
+
 class _Coverage:
     """Warns of the training metrics that lack some batches of an epoch. Each rank adds up its own batches, and the sums die with it."""
 
@@ -150,6 +190,7 @@ class _Coverage:
         self._trainer = trainer
         self._job = job
         self._unsynchronized: set[str] = set()
+        self._has_warned_of_steps = False
         self._epoch: int | None = None
         # The number of batches that the epoch has had on all ranks.
         self._count = 0
@@ -166,6 +207,10 @@ class _Coverage:
 
     def add(self, batch: Batch, *, is_adopted: bool) -> None:
         (self._adopted if is_adopted else self._own).add(batch.place[-1])
+        if is_adopted and not self._has_warned_of_steps:
+            self._has_warned_of_steps = True
+            if names := [each.meta.name for each in self._trainer._results.values() if each.meta.on_step and _is_synchronized(each)]:
+                warnings.warn(f"While a rank is missing, each step's values of {names} lack the batch of that rank.", stacklevel=1)
 
     def end_epoch(self) -> None:
         """All ranks that have run a round of the epoch call this method, before they admit a further rank."""
@@ -186,7 +231,8 @@ class _Coverage:
                 f"restarted: {', '.join(partial)}. Let callbacks and schedulers monitor a metric of the validation, which is exact.",
                 stacklevel=1,
             )
-        local = {each.meta.name for each in results if each.is_tensor and not each.meta.sync.should and each.meta.fx not in _HOOKS_OF_EPOCH}
+        of_batches = [each for each in results if each.is_tensor and each.meta.fx not in _HOOKS_OF_EPOCH]
+        local = {each.meta.name for each in of_batches if not _is_synchronized(each)}
         if self._job.size > 1 and (names := sorted(local - self._unsynchronized)):
             self._unsynchronized |= local
             warnings.warn(f"The training metrics {names} cover only the batches of one rank. Log them with `sync_dist=True`.", stacklevel=1)
@@ -232,8 +278,6 @@ class ElasticStrategy(ParallelStrategy):
     """
 
     strategy_name = "lockstep"
-    # Lightning would otherwise give each rank a fixed part of the data.
-    is_distributed = False
     _fitting: ElasticStrategy | None = None
 
     def __init__(self, *, seed: int = 0, timeout: datetime.timedelta = datetime.timedelta(minutes=30), drop_batches: bool = False) -> None:
@@ -257,6 +301,11 @@ class ElasticStrategy(ParallelStrategy):
     @property
     def _trainer(self) -> Any:
         return self.lightning_module.trainer
+
+    @property
+    def is_distributed(self) -> bool:
+        """True during the training, where the ranks have different batches. Otherwise Lightning ignores `sync_dist`."""
+        return self.lightning_module is not None and self._trainer.training
 
     @property
     def root_device(self) -> torch.device:
@@ -298,6 +347,9 @@ class ElasticStrategy(ParallelStrategy):
         super().setup_environment()
         # Lightning's own method relies on fixed ranks and on a process group.
         trainer._data_connector.prepare_data = self._prepare_data
+        # Lightning would otherwise give each rank a fixed part of the data.
+        trainer._accelerator_connector.use_distributed_sampler = False
+        trainer.fit_loop.on_advance_end = self._end_epoch
 
     def _prepare_data(self) -> None:
         for each in filter(None, [self._trainer.datamodule, self.lightning_module]):
@@ -395,13 +447,20 @@ class ElasticStrategy(ParallelStrategy):
         self._batch = batches[self._job.rank % len(batches)]
         return self._batch.load()
 
+    def _end_epoch(self) -> None:
+        loop = self._trainer.fit_loop
+        _combine_results(self._job, loop.epoch_loop._results)
+        type(loop).on_advance_end(loop)
+
     def training_step(self, *arguments: Any, **keywords: Any) -> Any:
         if self._round not in self._snapshots:
             self._snapshots[self._round] = self._attributes.snapshot()
-        self._coverage.add(self._batch, is_adopted=self._is_standing_in)
+        is_duplicate = self._is_padding and not self._is_standing_in
+        if not is_duplicate:
+            self._coverage.add(self._batch, is_adopted=self._is_standing_in)
         self._is_in_training_step = True
         try:
-            with self._batch.seeded():
+            with self._batch.seeded(), _without_metrics(self._trainer) if is_duplicate else contextlib.nullcontext():
                 return super().training_step(*arguments, **keywords)
         finally:
             self._is_in_training_step = False

@@ -106,7 +106,39 @@ def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):
     assert re.findall(r'In epoch (.), these training metrics .* "shared" \((.*?)\)', output) == [("1", "6 of 8 batches")]
     # Each of the two ranks is the oldest for a while.
     assert output.count("The training metrics ['local'] cover only the batches of one rank") == 2
+    assert output.count("each step's values of ['shared'] lack the batch of that rank") == 1
     assert "of a step" not in output
+
+
+def test_lightning_counts_each_batch_of_all_ranks_once_in_the_metrics_of_an_epoch(run):
+    source = """
+        import os, lightning, lockstep.lightning, torch, torchmetrics
+        class Model(lightning.LightningModule):
+            def __init__(self):
+                super().__init__()
+                self.layer = torch.nn.Linear(1, 1)
+                self.total = torchmetrics.SumMetric()
+            def training_step(self, batch):
+                # A restarted rank, too, may lack a metric or have another order.
+                for name in sorted(["mean", "sum", "max"], reverse=os.environ["RANK"] == "1"):
+                    self.log(name, batch.mean(), on_step=False, on_epoch=True, sync_dist=True, reduce_fx=name)
+                if batch == 4:
+                    self.log("rare", 7.0, on_step=False, on_epoch=True, sync_dist=True)
+                self.log("step", float(os.environ["RANK"]), sync_dist=True)
+                self.total(batch)
+                self.log("total", self.total, on_step=False, on_epoch=True)
+                return self.layer(batch).sum()
+            def on_train_epoch_end(self):
+                self.log("end", 1.0, sync_dist=True, reduce_fx="sum")
+            def configure_optimizers(self):
+                return torch.optim.SGD(self.parameters())
+        trainer = lightning.Trainer(strategy=lockstep.lightning.ElasticStrategy(), max_epochs=2, logger=False)
+        trainer.fit(Model(), torch.utils.data.DataLoader(torch.tensor([[1.0], [9.0], [4.0], [5.0], [6.0]])))
+        metrics = {name: float(value) for name, value in trainer.callback_metrics.items()}
+        assert metrics.pop("rare", 7) == 7
+        assert metrics == {"mean": 5, "sum": 25, "max": 9, "step": 0.5, "total": 25, "end": 2}, metrics
+        """
+    assert run(write(source), ranks=2) == 0
 
 
 def test_trainer_says_once_that_the_metrics_of_a_subclass_cover_one_rank(run, capfd):
