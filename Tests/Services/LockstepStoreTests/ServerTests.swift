@@ -132,6 +132,28 @@ struct ServerTests {
         }
     }
 
+    @Test("A pipeline of scripts that compute their channels is undone only once, and never gets all subscriptions")
+    func publishingOnComputedChannels() async throws {
+        try await withStore(nodes: 1) { store in
+            let subscriber = try RedisClient(store.servers[0])
+            try await subscriber("SUBSCRIBE room7:3")
+            for index in 0..<40 { try await subscriber("PSUBSCRIBE other\(index):*") }
+            let source = """
+                local count = 0
+                for member = 1, 20 do count = count + redis.call('publish', KEYS[1] .. ':' .. member, 'hello') end
+                return count
+                """
+            let before = try await store.updateCount()
+            let replies = try await store.clients[0].replies(to: (0..<10).map { ["EVAL", source, "1", "room\($0)"] })
+            #expect(replies == (0..<10).map { $0 == 7 ? "1" : "0" })
+            // The two attempts, and the end of the delivery to the subscribers.
+            #expect(try await store.updateCount() - before == 3)
+
+            let random = "return redis.call('publish', 'other1:' .. math.random(), 'hello')"
+            #expect(try await store.clients[0].eval(random) == "1")
+        }
+    }
+
     @Test("A script that publishes on a channel among its arguments takes one update from its second call on")
     func publishingInOneUpdate() async throws {
         try await withStore(nodes: 1) { store in

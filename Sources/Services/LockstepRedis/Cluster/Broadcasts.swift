@@ -54,6 +54,8 @@ distributed actor Broadcasts: ViewAware {
 
     /// The most topics that a script's request carries although the script has not asked for them.
     private static let fewTopicsMax = 16
+    /// The most bytes of the names of those topics, because the log keeps the request.
+    private static let fewTopicBytesMax = 1024
 
     /// The numbers of subscribers, by the incarnation of their node.
     private var subscribers = ReplicatedSortedMap<Topic, [UInt64: Int]>()
@@ -108,6 +110,10 @@ distributed actor Broadcasts: ViewAware {
         if subscribers[topic]?.isEmpty == true { subscribers[topic] = nil }
     }
 
+    private var hasFewTopics: Bool {
+        subscribers.count <= Self.fewTopicsMax && subscribers.map(\.key.name).byteCount <= Self.fewTopicBytesMax
+    }
+
     private func topics(of kind: Topic.Kind) -> [Topic] {
         subscribers[Topic(kind: kind, name: "")...].prefix { $0.key.kind == kind }.map(\.key)
     }
@@ -117,10 +123,12 @@ distributed actor Broadcasts: ViewAware {
     @Query distributed func counts(of topics: [Topic]) -> [Int] { topics.map(count) }
 
     /// Returns the receivers of at least some channels, or of all channels for nil.
-    @Query distributed func receivers(of channels: [Receivers.Channel]?) -> Receivers {
-        if let channels, subscribers.count > Self.fewTopicsMax {
-            let counts = channels.map { ($0, receiverCount(of: Topic(channel: $0.name, isSharded: $0.isSharded))) }
-            return .ofChannels(Dictionary(counts) { first, _ in first })
+    @Query distributed func receivers(of channels: Set<Receivers.Channel>?) -> Receivers {
+        if let channels, !hasFewTopics {
+            let counts = channels.anyOrder.map { channel in
+                (channel, receiverCount(of: Topic(channel: channel.name, isSharded: channel.isSharded)))
+            }
+            return .ofChannels(Dictionary(uniqueKeysWithValues: counts))
         }
         var counts: [Receivers.Channel: Int] = [:]
         var patterns: [ByteString: Int] = [:]

@@ -9,6 +9,14 @@ struct ScriptChannels {
         /// A word of the command, which is a key or an argument of the script.
         case word(index: Int, isSharded: Bool)
         case constant(Receivers.Channel)
+
+        func channel(in words: [ByteString]) -> Receivers.Channel? {
+            switch self {
+            case .word(let index, let isSharded):
+                index < words.count ? Receivers.Channel(words[index], isSharded: isSharded) : nil
+            case .constant(let channel): channel
+            }
+        }
     }
 
     private static let scriptsMax = 1000
@@ -20,29 +28,26 @@ struct ScriptChannels {
     private var sources: [Int: [Source]] = [:]
 
     /// Returns the likely channels of some calls of scripts; nil if none of those scripts is known to publish.
-    func guess(for calls: [[ByteString]]) -> [Receivers.Channel]? {
-        let known = calls.compactMap { words in sources[words[1].hashValue].map { (words: words, sources: $0) } }
-        if known.isEmpty { return nil }
-        return known.flatMap { words, sources in
-            sources.compactMap { source in
-                switch source {
-                case .word(let index, let isSharded):
-                    index < words.count ? Receivers.Channel(words[index], isSharded: isSharded) : nil
-                case .constant(let channel): channel
-                }
-            }
+    func guess(for calls: [[ByteString]]) -> Set<Receivers.Channel>? {
+        var channels: Set<Receivers.Channel>?
+        for words in calls {
+            guard let known = sources[words[1].hashValue] else { continue }
+            channels = (channels.take() ?? []).union(known.compactMap { $0.channel(in: words) })
         }
+        return channels
     }
 
-    /// Notes that one of some calls of scripts has published on a channel.
-    mutating func note(_ channel: Receivers.Channel, of calls: [[ByteString]]) {
-        guard let words = calls.first(where: { $0.contains(channel.name) }) ?? calls.first else { return }
-        let index = words.firstIndex(of: channel.name)
-        guard index != nil || channel.name.count <= Self.constantBytesMax else { return }
-        let source = index.map { Source.word(index: $0, isSharded: channel.isSharded) } ?? .constant(channel)
+    /// Notes that some calls of scripts have published on some channels.
+    mutating func note(_ channels: [Receivers.Channel], of calls: [[ByteString]]) {
         if sources.count >= Self.scriptsMax { sources = [:] }
-        let script = words[1].hashValue
-        let others = sources[script, default: []].filter { $0 != source }
-        sources[script] = others.suffix(Self.sourcesPerScriptMax - 1) + [source]
+        for channel in channels.prefix(Self.sourcesPerScriptMax) {
+            guard let words = calls.first(where: { $0.contains(channel.name) }) ?? calls.first else { return }
+            let index = words.firstIndex(of: channel.name)
+            guard index != nil || channel.name.count <= Self.constantBytesMax else { continue }
+            let source = index.map { Source.word(index: $0, isSharded: channel.isSharded) } ?? .constant(channel)
+            let script = words[1].hashValue
+            let others = sources[script, default: []].filter { $0 != source }
+            sources[script] = others.suffix(Self.sourcesPerScriptMax - 1) + [source]
+        }
     }
 }

@@ -6,8 +6,8 @@ import NIOCore
 // The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
 // in different shards.
 extension Session {
-    /// The number of times that a request is sent again with just one more channel.
-    private static let missedChannelsMax = 2
+    /// The number of times that a request is sent again with the receivers of just the channels that its scripts have used.
+    private static let missesOfReceiversMax = 2
 
     func request(_ commands: [[ByteString]]) -> Request {
         let bytesMax = server.replyMemory.remoteBytesMax(fromEachOf: 1)
@@ -75,7 +75,7 @@ extension Session {
         var route = route
         var asUpdate = asUpdate
         var earlier = attempt?.result
-        var missedChannels: [Receivers.Channel] = []
+        var missCount = 0
         let caller = attempt?.caller ?? Caller(connection: connection)
         if !subscriber.holdsMessages { connection.flush() }
         while attempt == nil, server.isPaused, asUpdate || server.pause?.holdsReads == true {
@@ -94,14 +94,13 @@ extension Session {
             case .needsScripts(let hashes):
                 request.scripts = try await scripts(hashes)
                 asUpdate = true
-            case .needsReceivers(let channel):
-                let calls = scriptCalls(in: request)
-                server.scriptChannels.note(channel, of: calls)
-                missedChannels.append(channel)
-                // A script may choose another channel in each attempt, so the last attempt gets all subscriptions.
-                let isLastAttempt = missedChannels.count > Self.missedChannelsMax
-                let channels = missedChannels + (server.scriptChannels.guess(for: calls) ?? [])
-                request.receivers = try await receivers(of: isLastAttempt ? nil : channels, for: caller)
+            case .needsReceivers(let channels):
+                server.scriptChannels.note(channels, of: scriptCalls(in: request))
+                missCount += 1
+                // A script may choose other channels in each attempt, so the last attempt gets all subscriptions.
+                let isLastAttempt = missCount > Self.missesOfReceiversMax
+                let wanted = Set(channels).union(request.receivers?.listedChannels ?? [])
+                request.receivers = try await receivers(of: isLastAttempt ? nil : wanted, for: caller)
             case .elsewhere:
                 server.dispatcher.refreshLayout()
                 if request.watched == nil, Array(request.commands.prefix(2)).count > 1 { return response }
@@ -218,7 +217,7 @@ extension Session {
     }
 
     /// Returns the receivers of at least some channels, or of all channels for nil.
-    private func receivers(of channels: [Receivers.Channel]?, for caller: Caller) async throws -> Receivers {
+    private func receivers(of channels: Set<Receivers.Channel>?, for caller: Caller) async throws -> Receivers {
         let group = server.broadcaster.group
         return try await caller.hold(isRepeatable: true) { try await group.receivers(of: channels) }
     }

@@ -45,6 +45,8 @@ final class Interpreter {
     @exclusivity(unchecked) var isCommitting = false
     /// The ``Request/readBytesMax`` of the running commands.
     @exclusivity(unchecked) var readBytesMax: Int?
+    /// The channels on which the scripts of the running request have published, and which ``Request/receivers`` lacks.
+    var uncountedChannels: [Receivers.Channel] = []
     let lua: LuaSandbox
 
     let statistics: ReplicaStatistics
@@ -72,8 +74,23 @@ final class Interpreter {
         defer { if !keys.isQuery { noteReplayCost(of: requests, since: start) } }
         return requests.map { request in
             let mayRun = keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database)
-            return mayRun ? run(request) : Response()
+            return mayRun ? runWithKnownReceivers(request) : Response()
         }
+    }
+
+    /// Runs a request, and undoes it if its scripts have published on channels whose receivers the request lacks.
+    private func runWithKnownReceivers(_ request: Request) -> Response {
+        guard request.receivers != nil else { return run(request) }
+        let before = (state: keys.state, consequences: keys.consequences, scripts: scripts)
+        let response = run(request)
+        let channels = exchange(&uncountedChannels, with: [])
+        if channels.isEmpty { return response }
+        keys.state = before.state
+        keys.consequences = before.consequences
+        scripts = before.scripts
+        var undone = Response()
+        undone.stop = .needsReceivers(channels)
+        return undone
     }
 
     /// Notes the time of an update whose work is out of proportion to its size. The size of the log accounts for all other updates.
@@ -184,14 +201,13 @@ final class Interpreter {
                 try run(command)
                 return reply.bytes.count
             }
-        } catch {
+        } catch let limit as LimitReached {
             keys.state = before.state
             keys.consequences = before.consequences
             scripts = before.scripts
             let undone = exchange(&response, with: before.response)
-            reply.truncate(to: start)
-            guard let limit = error as? LimitReached else { throw error }
             response.hasLackedMemory = undone.hasLackedMemory
+            reply.truncate(to: start)
             reply.error(.discarded(because: limit.error))
             return nil
         }

@@ -127,8 +127,8 @@ package struct Response: Codable, Sendable {
         case needsScripts([ByteString])
         /// The command waits for its keys, for some milliseconds or for ever. It is then repeated with these arguments.
         case blocked(arguments: [ByteString], timeout: Int?)
-        /// A script publishes on a channel that ``Request/receivers`` lacks.
-        case needsReceivers(Receivers.Channel)
+        /// The scripts publish on these channels, which ``Request/receivers`` lacks. The whole request is undone.
+        case needsReceivers([Receivers.Channel])
     }
 
     /// A `PUBLISH` of a pipeline, whose reply the node replaces by the number of receivers.

@@ -268,10 +268,8 @@ extension Interpreter {
         var count = 0
         if isInScript, let receivers = request.receivers {
             let channel = Receivers.Channel(arguments.all[1], isSharded: isSharded)
-            guard let known = receivers.count(on: channel, work: &keys.work) else {
-                throw Response.Stop.needsReceivers(channel)
-            }
-            count = known
+            // The script goes on with 0, so that one attempt shows all channels of the request.
+            if let known = receivers.count(on: channel) { count = known } else { uncountedChannels.append(channel) }
         }
         announce(.message(arguments.all[2], channel: arguments.all[1], isSharded: isSharded))
         let start = reply.bytes.count

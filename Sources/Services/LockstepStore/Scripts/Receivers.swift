@@ -22,19 +22,16 @@ package enum Receivers: Codable, Sendable {
         }
     }
 
+    /// The channels whose receivers have been counted one by one.
+    package var listedChannels: [Channel] { if case .ofChannels(let counts) = self { Array(counts.keys) } else { [] } }
+
     /// Returns the number of receivers on a channel; nil if the node has not counted them.
-    ///
-    /// - Parameter work: Grows by the most steps that the comparisons with patterns may take.
-    func count(on channel: Channel, work: inout Int) -> Int? {
+    func count(on channel: Channel) -> Int? {
         switch self {
         case .ofChannels(let counts): return counts[channel]
         case .ofAll(let channels, let patterns):
-            var count = channels[channel] ?? 0
-            for (pattern, subscribers) in patterns where !channel.isSharded {
-                work += (1 + pattern.count) * (1 + channel.name.count)
-                if Glob(pattern).matches(channel.name) { count += subscribers }
-            }
-            return count
+            let matching = channel.isSharded ? [:] : patterns.filter { Glob($0.key).matches(channel.name) }
+            return matching.values.reduce(channels[channel, default: 0], +)
         }
     }
 }
