@@ -2,6 +2,8 @@ import Lockstep
 
 /// A Swift program as a member of a consumer group.
 struct Consumer {
+    /// The name that Kafka's tools show for the member's client.
+    private static let clientID = "swift"
     /// The milliseconds after which the partitions of a dead member go to other members. It allows for ten missed heartbeats.
     private static let sessionTimeout = 10_000
     /// The milliseconds that a rebalance waits for an event to be handled, as with the default of Kafka's `max.poll.interval.ms`.
@@ -23,11 +25,12 @@ struct Consumer {
         let strategies = Self.strategies.map { ConsumerGroup.Strategy($0, subscription: subscription) }
         while true {
             do {
-                if id.isEmpty { id = try await streams.newMember(for: ConsumerGroup.swiftClient) }
-                let member = ConsumerGroup.Member(
-                    id: id, client: ConsumerGroup.swiftClient, host: "", kind: ConsumerProtocol.protocolType,
+                if id.isEmpty { id = try await streams.newMember(for: Self.clientID) }
+                var member = ConsumerGroup.Member(
+                    id: id, client: Self.clientID, host: "", kind: ConsumerProtocol.protocolType,
                     strategies: strategies,
                     sessionTimeout: Self.sessionTimeout, rebalanceTimeout: Self.rebalanceTimeout)
+                member.keepsGroup = true
                 let joined = try await streams.join(group, as: member)
                 let membership = ConsumerGroup.Membership(group: group, member: id, generation: joined.generation)
                 let isLeader = joined.members.first?.id == id

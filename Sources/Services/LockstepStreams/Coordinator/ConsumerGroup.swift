@@ -40,6 +40,8 @@ package struct ConsumerGroup: Codable, Sendable {
         package var instance: String?
         /// True if the member has got its ID with this request, and so replaces an earlier member of its instance.
         package var isNew: Bool?
+        /// True for a Swift consumer, whose group must not expire.
+        var keepsGroup: Bool?
         /// The name that the client has given itself, which is Kafka's `client_id`.
         package let client: String
         package let host: String
@@ -148,9 +150,6 @@ package struct ConsumerGroup: Codable, Sendable {
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
 
-    /// The name that Kafka's tools show for the client of a Swift consumer.
-    static let swiftClient = "swift"
-
     // MARK: - Joining
 
     /// Returns a new member's ID. It ends with the time, so that the group need not remember the IDs that it has given out.
@@ -182,7 +181,7 @@ package struct ConsumerGroup: Codable, Sendable {
         let index = knownIndex ?? members.count
         if knownIndex == nil { members.append(joiner) } else { members[index] = joiner }
         kind = joiner.kind
-        if joiner.client == Self.swiftClient { isKept = true }
+        if joiner.keepsGroup == true { isKept = true }
         if phase != .joining { begin(.joining, at: now) }
         members[index].isWaiting = true
         let nextGeneration = generation + 1
