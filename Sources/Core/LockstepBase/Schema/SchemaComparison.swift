@@ -38,11 +38,13 @@ extension ActorSchema {
     }
 
     /// Returns the reason why this release cannot read the values that another release has stored, in words; nil if it can.
-    package func difference(fromDisk former: ActorSchema) -> String? {
+    ///
+    /// - Parameter isPredecessor: False if further releases lie between the two, which may have dropped a field on purpose.
+    package func difference(fromDisk former: ActorSchema, isPredecessor: Bool = true) -> String? {
         // A member may roll back until the group's level has risen, and no call has had a new case until then.
         let rules = TypeComparison.Rules(
             allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true,
-            refusesRenamedFields: true)
+            refusesRenamedFields: isPredecessor)
         return difference(from: former, here: "this release", there: "the disk", rules)
             ?? StateUpgrade.loss(reading: former, by: self)
     }

@@ -17,7 +17,7 @@ final class MapCheckpoint: DatabaseCheckpoint {
         /// Returns the rows for a release with a form. Throws if that release cannot read them.
         func rows(in database: MapDatabase, as present: RowForm) throws -> Rows {
             let others = table == nil ? [] : (formerForms + [form]).filter { $0 != present }
-            try others.forEach(present.checkReads)
+            for other in others { try present.checkReads(other, isPredecessor: other == form) }
             var rows = Rows(
                 try table.map(database.table), formerForms: others, writeSums: form == present ? writeSums : nil)
             rows.counts = counts

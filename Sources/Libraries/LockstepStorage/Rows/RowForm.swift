@@ -25,10 +25,10 @@ struct RowForm: Codable, Sendable, Equatable {
     }
 
     /// Throws unless a release with this form can read rows of another form.
-    func checkReads(_ former: RowForm) throws {
+    func checkReads(_ former: RowForm, isPredecessor: Bool) throws {
         let difference =
             key == former.key
-            ? value.difference(fromDisk: former.value)
+            ? value.difference(fromDisk: former.value, isPredecessor: isPredecessor)
             : "the key is \(key) in this release, and \(former.key) on the disk"
         guard let difference else { return }
         throw LockstepError(

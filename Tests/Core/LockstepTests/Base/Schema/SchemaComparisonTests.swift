@@ -163,6 +163,7 @@ struct SchemaComparisonTests {
 
         let between = schema(First.Note.self)
         #expect(between.difference(fromDisk: old) == nil && new.difference(fromDisk: between) == nil)
+        #expect(new.difference(fromDisk: old, isPredecessor: false) == nil, "a stored map still has the oldest rows")
     }
 
     @Test("A new enum case is found at any depth of an argument")
