@@ -84,6 +84,9 @@ struct RestoreCommand: ParsableCommand {
             Terminal.writeLine(
                 "  \"\(group)\": version \(history.end.version) of \(Timestamp(nanoseconds: history.end.time).text)")
         }
+        if restore.histories.values.allSatisfy({ $0.end.version == 0 }) {
+            Terminal.writeLine("No group had any data at that moment.")
+        }
         for group in restore.groupsWithoutSignature {
             Terminal.writeLine(
                 "The signature of \"\(group)\" is of a later time. Check the backup with `lockstep log verify --keys`, and then set `adoptsUnsignedHistory` for the first start."

@@ -102,6 +102,10 @@ struct CredentialsCommand: ParsableCommand {
             Terminal.writeLine(
                 "\(route.cluster) refuses the keys that were issued to \"\(name)\". A holder of the cluster key itself keeps its access."
             )
+            if force {
+                Terminal.writeLine(
+                    "With --force the name is not checked, so make sure that it is spelled as it was issued.")
+            }
         }
     }
 

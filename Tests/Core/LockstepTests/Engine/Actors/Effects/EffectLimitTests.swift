@@ -124,21 +124,23 @@ struct EffectLimitTests {
 
     @Test("A method whose requests the macro cannot see loses no effect, and is refused from twice the limit on")
     func staysBounded() async throws {
-        try await withCluster(of: 2) { nodes in
-            let first = try await nodes[0].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
-            for _ in 0..<17 { try await first.sendThroughExtension(Self.part) }
-            let second = try await nodes[1].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
-            try await first.sendThroughExtensionLater(1)
-            for mail in [first, second] {
-                let error = await #expect(throws: LockstepError.self) { try await mail.sendThroughExtension(1) }
-                #expect(error?.code == .outboxFull)
-                #expect(try await mail.requestCount == 17 * Self.part)
-                let status = try await mail.group.status()
-                #expect(status.outbox == 17 * Self.part && status.timers == 1)
-            }
-            let hash = try await first.group.status(hashingState: true).stateHash
-            #expect(try await second.group.status(hashingState: true).stateHash == hash)
+        let cluster = ClusterFixture(size: 1)
+        var nodes = try await cluster.found()
+        let first = try await nodes[0].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
+        for _ in 0..<17 { try await first.sendThroughExtension(Self.part) }
+        nodes.append(try await cluster.join("b"))
+        let second = try await nodes[1].host("mail", performing: Self.stall) { Mailroom(actorSystem: $0) }
+        try await first.sendThroughExtensionLater(1)
+        for mail in [first, second] {
+            let error = await #expect(throws: LockstepError.self) { try await mail.sendThroughExtension(1) }
+            #expect(error?.code == .outboxFull)
+            #expect(try await mail.requestCount == 17 * Self.part)
+            let status = try await mail.group.status()
+            #expect(status.outbox == 17 * Self.part && status.timers == 1)
         }
+        let hash = try await first.group.status(hashingState: true).stateHash
+        #expect(try await second.group.status(hashingState: true).stateHash == hash)
+        await leave(nodes)
     }
 
     @Test("A handler's effects are kept although the outbox has twice its limit")
