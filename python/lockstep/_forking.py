@@ -25,6 +25,10 @@ _libc = ctypes.CDLL(None, use_errno=True)
 _prctl = _libc.prctl
 
 
+class Failure(Exception):
+    """A mistake that the user must fix."""
+
+
 def say(text: str, file: TextIO | None = None) -> None:
     """Writes one line, which the lines of other processes cannot split."""
     # A closed output must not end the service, and leaves no place to report that.
@@ -33,7 +37,7 @@ def say(text: str, file: TextIO | None = None) -> None:
 
 
 def report(error: BaseException) -> None:
-    say(f"Error: {error}" if isinstance(error, LockstepError) else "".join(traceback.format_exception(error)).rstrip())
+    say(f"Error: {error}" if isinstance(error, Failure | LockstepError) else "".join(traceback.format_exception(error)).rstrip())
 
 
 def end_with_parent() -> None:

@@ -12,14 +12,14 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any
 
 from .. import _forking as forking
+from .._forking import Failure
 from .._library import Handle, library
 from .._operations import SLICE_SECONDS
 from .._values import CONSUMED, FOR_PLAIN_RESULT, WITHDRAWN, EndOfStream, Endpoint, Item, Pieces, decode
 from ..errors import BadInput
 from ..pipelines import Stage, is_stream
-from .plan import Failure, Files
 from .results import plain_result
-from .sources import check_loaded_files
+from .sources import LoadedFiles
 
 # A stream pauses while its caller has not consumed this many pieces, or this many bytes.
 _WINDOW_PIECES = 64
@@ -62,7 +62,7 @@ class Worker:
     """Runs the batches of one stage. A plain function runs outside the event loop, which serves its streams and any `async` stage."""
 
     def __init__(
-        self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, files: Files, *, is_last: bool
+        self, stage: Stage, input_count: int, handle: Handle, descriptor: int, version: str, files: LoadedFiles, *, is_last: bool
     ) -> None:
         self._stage = stage
         self._input_count = input_count
@@ -199,7 +199,7 @@ class Worker:
     def _end_if_files_changed(self) -> None:
         """Ends this process if a model file has changed. A write sets the time of a file before it changes the contents."""
         try:
-            check_loaded_files(self._files)
+            self._files.check()
         except Failure as failure:
             forking.say(f"Error: {failure}")
             # The fork server ends all workers at once. If they ended in turn, the request would use up its attempts.

@@ -17,9 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from .. import _forking as forking
+from .._forking import Failure
 from ..processes import _given_settings
 from .member import serve_member
-from .plan import Failure, Host
+from .plan import Host
 from .release import Release
 from .workers import CANNOT_SHARE
 

@@ -21,10 +21,6 @@ _WORKERS_MAX = 1024
 Files = dict[Path, tuple[int, int]]
 
 
-class Failure(Exception):
-    """A mistake that the user must fix."""
-
-
 def shared_numbers(count: int = 1) -> memoryview:
     """Returns zeros that a process shares with its later forks."""
     return memoryview(mmap.mmap(-1, 4 * count)).cast("I")

@@ -16,11 +16,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from .. import _forking as forking
+from .._forking import Failure
 from .._library import library
 from ..pipelines import Pipeline
 from . import sources
 from .front import serve_front
-from .plan import Failure, Files, Host, Outline, Plan, shared_numbers
+from .plan import Files, Host, Outline, Plan, shared_numbers
 from .workers import CANNOT_SHARE, serve_forks
 
 

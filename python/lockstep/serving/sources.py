@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import ast
+import errno
 import functools
 import hashlib
 import importlib.util
 import inspect
 import os
+import resource
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import CodeType
 
+from .._forking import Failure
 from ..pipelines import Pipeline, Stage
-from .plan import Failure, Files
+from .plan import Files
 
 # The path and the text of each module, by its name.
 Sources = dict[str, tuple[str, bytes]]
@@ -66,19 +69,35 @@ def check_files(files: Files) -> None:
             raise _changed(path)
 
 
-def check_loaded_files(files: Files) -> None:
-    """Raises if a file has changed under a loaded model, which may have mapped the file, or may read the file at any call."""
-    for path, facts in files.items():
+class LoadedFiles:
+    """The model files that a stage loads. Descriptors follow these files, whose paths may later lead to other files."""
+
+    def __init__(self, files: Files) -> None:
+        self._files = files
+        # The descriptors must not use up the number that the stage may open.
+        soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(soft_limit + len(files), hard_limit), hard_limit))
         try:
-            if _facts(path) != facts:
-                raise _changed(path)
-        except FileNotFoundError:
-            continue  # A deleted file cannot change an answer.
+            self._descriptors = {path: os.open(path, os.O_RDONLY) for path in files}
         except OSError as error:
             raise _unreadable(error) from None
 
+    def __len__(self) -> int:
+        return len(self._files)
 
-def _facts(file: Path) -> tuple[int, int]:
+    def check(self) -> None:
+        """Raises if a file was written in place, which changes a model that has mapped the file. A rename or a deletion does not."""
+        for path, descriptor in self._descriptors.items():
+            try:
+                if _facts(descriptor) != self._files[path]:
+                    raise _changed(path)
+            except OSError as error:
+                # NFS gives this error for a file that another host has replaced or deleted.
+                if error.errno != errno.ESTALE:
+                    raise _unreadable(error) from None
+
+
+def _facts(file: Path | int) -> tuple[int, int]:
     status = os.stat(file)
     return status.st_size, status.st_mtime_ns
 
