@@ -13,7 +13,8 @@ import datetime
 import inspect
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
+from unittest import mock
 
 import torch
 from lightning.fabric.utilities.data import sized_len
@@ -25,6 +26,7 @@ from lightning.pytorch.loops.loop import _Loop
 from lightning.pytorch.plugins.environments import LightningEnvironment
 from lightning.pytorch.strategies import ParallelStrategy
 from lightning.pytorch.trainer import call
+from lightning.pytorch.trainer.connectors.logger_connector.result import _ResultMetric, _Sync
 from lightning.pytorch.utilities import rank_zero_only
 from lightning.pytorch.utilities.model_helpers import is_overridden
 from lightning_utilities.core import rank_zero
@@ -149,29 +151,88 @@ def _is_synchronized(result: Any) -> bool:
     return bool(result.is_tensor and result.meta.sync.should and not result.meta.sync.rank_zero_only)
 
 
-def _combine_results(job: Job, results: Any) -> None:
-    """Computes the logged metrics of an epoch by their names. Lightning goes by their order, which may differ on a restarted rank."""
-    own = {key: each for key, each in results.valid_items() if each.meta.on_epoch and _is_synchronized(each)}
-    reports = _ranks.gather(job, {key: each.metric_state for key, each in own.items()}).values()
-    for key, result in own.items():
-        states = [report[key] for report in reports if key in report]
-        values = torch.stack([each["value"] for each in states])
-        if result.meta.is_mean_reduction:
-            result._computed = values.sum(0) / sum(each["cumulated_batch_size"] for each in states)
-        else:
-            result._computed = _REDUCTIONS[result.meta.sync.op](values)
-    # All ranks are about to log these metrics anew, and so get the same order.
-    for key in [key for key, each in results.items() if each.meta.fx == "on_train_epoch_end"]:
-        del results[key]
+class _Share(NamedTuple):
+    """One rank's part of a logged number. For a mean, `value` is a sum that is yet to be divided by the weights of all ranks."""
+
+    meta: Any
+    dtype: torch.dtype
+    value: float
+    weight: float
+
+
+class _SynchronizedValues:
+    """Combines the numbers that were logged with `sync_dist=True` by their names, at points of the loop that all ranks pass.
+
+    Lightning would make a collective for each number, which requires all ranks to log the same names in the same order.
+    """
+
+    def __init__(self, job: Job, results: Any) -> None:
+        self._job = job
+        self._results = results
+        self._of_step: dict[str, _Share] = {}
+
+    def log(self, hook: str, name: str, value: Any, options: dict[str, Any], *, is_of_step: bool) -> None:
+        """Logs a number without calling another rank. Without `is_of_step`, the number counts only for the epoch."""
+        type(self._results).log(self._results, hook, name, value, **options | {"sync_dist_fn": _Sync.no_op, "sync_dist_group": None})
+        key = f"{hook}.{name}"
+        result = self._results[key]
+        if is_of_step and result.meta.on_step:
+            self._of_step[key] = _Share(result.meta, result._forward_cache.dtype, result._forward_cache.item(), 1)
+
+    def combine_step(self) -> None:
+        """Combines the values of a step that were logged since the previous call."""
+        own = self._of_step
+        self._of_step = {}
+        for result, value in self._combine(own):
+            result._forward_cache = value
+
+    def combine_epoch(self) -> None:
+        """Combines the values of the epoch so far. Each rank keeps its own sums, so the call can be repeated."""
+        # A `Metric` object makes collectives when it is first read. The progress bar reads it on one rank, so all ranks must follow.
+        for _, result in self._results.valid_items():
+            if not result.is_tensor:
+                self._results._get_cache(result, on_step=False)
+        own = {}
+        for key, result in self._results.items():
+            if result.meta.on_epoch and _is_synchronized(result):
+                if result.update_called:
+                    weight = result.cumulated_batch_size.item() if result.meta.is_mean_reduction else 1
+                    own[key] = _Share(result.meta, result.value.dtype, result.value.item(), weight)
+                # Hides a metric that only a dead rank had logged, and whose mean would be 0 / 0.
+                result.has_reset = True
+        for result, value in self._combine(own):
+            result._computed = value
+
+    def _combine(self, own: dict[str, _Share]) -> Iterator[tuple[Any, Tensor]]:
+        """Returns this rank's result and the combined value for each name that any rank has logged."""
+        reports = _ranks.gather(self._job, own).values()
+        for key in dict.fromkeys(key for report in reports for key in report):
+            shares = [report[key] for report in reports if key in report]
+            meta = shares[0].meta
+            if key not in self._results:
+                self._results[key] = _ResultMetric(meta, is_tensor=True)
+            result = self._results[key]
+            result.has_reset = False
+            values = torch.tensor([each.value for each in shares], dtype=shares[0].dtype)
+            yield result, values.sum() / sum(each.weight for each in shares) if meta.is_mean_reduction else meta.reduce_fx(values)
+
+
+def _precede(owner: Any, method: str, action: Callable[[], None]) -> None:
+    """Makes a method of one of Lightning's objects run `action` first. The method takes no arguments."""
+
+    def with_action() -> None:
+        action()
+        getattr(type(owner), method)(owner)
+
+    setattr(owner, method, with_action)
 
 
 @contextlib.contextmanager
-def _without_metrics(trainer: Any) -> Iterator[None]:
-    """Keeps the batch of a `with` statement out of the metrics that the ranks combine at the end of the epoch."""
+def _without_metrics(module: LightningModule) -> Iterator[None]:
+    """Keeps the batch of a `with` statement out of the module's `Metric` objects."""
 
     def metrics() -> list[Any]:
-        logged = [each for each in trainer._results.values() if each.meta.on_epoch and _is_synchronized(each)]
-        return logged + [each for each in trainer.lightning_module.modules() if isinstance(each, Metric)]
+        return [each for each in module.modules() if isinstance(each, Metric)]
 
     def copied(state: dict[str, Any]) -> dict[str, Any]:
         return {name: each.clone() if isinstance(each, Tensor) else list(each) for name, each in state.items()}
@@ -216,14 +277,17 @@ class _Coverage:
         """All ranks that have run a round of the epoch call this method, before they admit a further rank."""
         if self._epoch is None:
             return
-        reports = _ranks.gather(self._job, (self._own, self._adopted)).values()
-        with_hooks = {number for own, _ in reports for number in own}
-        trained = with_hooks.union(*(adopted for _, adopted in reports))
+        results = [each for each in self._trainer.fit_loop.epoch_loop._results.values() if each.meta.on_epoch]
+        of_batches = [each.meta for each in results if each.is_tensor and each.meta.fx not in _HOOKS_OF_EPOCH]
+        own_local = {each.name for each in of_batches if not each.sync.should and not each.sync.rank_zero_only}
+        reports = _ranks.gather(self._job, (self._own, self._adopted, own_local)).values()
+        with_hooks = {number for own, _, _ in reports for number in own}
+        trained = with_hooks.union(*(adopted for _, adopted, _ in reports))
+        local = {name for _, _, names in reports for name in names}
         self._own = set()
         self._adopted = set()
         if self._job.position != 0:
             return
-        results = [each for each in self._trainer.fit_loop.epoch_loop._results.values() if each.meta.on_epoch]
         covered = {each.meta.name: len(trained if each.meta.fx == "training_step" else with_hooks) for each in results}
         if partial := [f'"{name}" ({count} of {self._count} batches)' for name, count in covered.items() if count < self._count]:
             warnings.warn(
@@ -231,8 +295,6 @@ class _Coverage:
                 f"restarted: {', '.join(partial)}. Let callbacks and schedulers monitor a metric of the validation, which is exact.",
                 stacklevel=1,
             )
-        of_batches = [each for each in results if each.is_tensor and each.meta.fx not in _HOOKS_OF_EPOCH]
-        local = {each.meta.name for each in of_batches if not _is_synchronized(each)}
         if self._job.size > 1 and (names := sorted(local - self._unsynchronized)):
             self._unsynchronized |= local
             warnings.warn(f"The training metrics {names} cover only the batches of one rank. Log them with `sync_dist=True`.", stacklevel=1)
@@ -296,6 +358,8 @@ class ElasticStrategy(ParallelStrategy):
         self._is_padding = False
         self._is_in_training_step = False
         self._is_standing_in = False
+        # Undoes the changes that the hooks of a padding batch make to `Metric` objects.
+        self._padding_hooks = contextlib.ExitStack()
         self.set_world_ranks()
 
     @property
@@ -350,6 +414,12 @@ class ElasticStrategy(ParallelStrategy):
         # Lightning would otherwise give each rank a fixed part of the data.
         trainer._accelerator_connector.use_distributed_sampler = False
         trainer.fit_loop.on_advance_end = self._end_epoch
+        loop = trainer.fit_loop.epoch_loop
+        self._values = _SynchronizedValues(self._job, loop._results)
+        loop._results.log = torch.compiler.disable(self._log)  # type: ignore[no-untyped-call]
+        # Lightning calls these methods before and after the hooks `on_train_batch_end`.
+        _precede(loop.batch_progress, "increment_processed", self._end_optimization)
+        _precede(trainer._logger_connector, "on_batch_end", self._end_batch)
 
     def _prepare_data(self) -> None:
         for each in filter(None, [self._trainer.datamodule, self.lightning_module]):
@@ -445,22 +515,69 @@ class ElasticStrategy(ParallelStrategy):
         self._batches += batches
         self._is_padding = self._job.rank >= len(batches)
         self._batch = batches[self._job.rank % len(batches)]
+        self._begin_hooks()
         return self._batch.load()
 
+    @property
+    def _is_duplicate(self) -> bool:
+        """True if another rank runs the present batch too, so that the batch must not count in this rank's metrics."""
+        return self._is_padding and not self._is_standing_in
+
+    def _log(self, hook: str, name: str, value: Any, **options: Any) -> None:
+        """Takes the calls of `LightningModule.log` in the training."""
+        results = self._trainer._results
+        if not (isinstance(value, Tensor) and options["sync_dist"] and not options["rank_zero_only"]):
+            type(results).log(results, hook, name, value, **options)
+        elif not self._is_duplicate:
+            self._values.log(hook, name, value, options, is_of_step=not self._is_standing_in)
+
+    def _begin_hooks(self) -> None:
+        if self._is_padding:
+            self._padding_hooks.enter_context(_without_metrics(self.lightning_module))
+
+    def on_train_batch_start(self, batch: Any, batch_idx: int) -> None:
+        self._padding_hooks.close()
+
+    def _end_optimization(self) -> None:
+        self._padding_hooks.close()
+        self._values.combine_step()
+        self._begin_hooks()
+
+    def _end_batch(self) -> None:
+        if self._trainer.training:
+            self._padding_hooks.close()
+            self._values.combine_step()
+
     def _end_epoch(self) -> None:
+        self._padding_hooks.close()
+        self._is_padding = False
         loop = self._trainer.fit_loop
-        _combine_results(self._job, loop.epoch_loop._results)
-        type(loop).on_advance_end(loop)
+        results = loop.epoch_loop._results
+        # `Metric` objects make their collectives in the order of the results. All ranks log these results anew, and so get the same order.
+        for key in [key for key, each in results.items() if each.meta.fx == "on_train_epoch_end"]:
+            del results[key]
+        call_callbacks = call._call_callback_hooks
+
+        def call_with_combined_values(trainer: Any, hook: str, *arguments: Any, **keywords: Any) -> None:
+            is_end_of_epoch = trainer is self._trainer and hook == "on_train_epoch_end"
+            if is_end_of_epoch:
+                self._values.combine_epoch()
+            call_callbacks(trainer, hook, *arguments, **keywords)
+            if is_end_of_epoch:
+                self._values.combine_epoch()
+
+        # Lightning has no hook between the module's `on_train_epoch_end` and the callbacks that monitor the values logged there.
+        with mock.patch.object(call, "_call_callback_hooks", call_with_combined_values):
+            type(loop).on_advance_end(loop)
 
     def training_step(self, *arguments: Any, **keywords: Any) -> Any:
         if self._round not in self._snapshots:
             self._snapshots[self._round] = self._attributes.snapshot()
-        is_duplicate = self._is_padding and not self._is_standing_in
-        if not is_duplicate:
+        if not self._is_duplicate:
             self._coverage.add(self._batch, is_adopted=self._is_standing_in)
         self._is_in_training_step = True
         try:
-            with self._batch.seeded(), _without_metrics(self._trainer) if is_duplicate else contextlib.nullcontext():
+            with self._batch.seeded(), _without_metrics(self.lightning_module) if self._is_duplicate else contextlib.nullcontext():
                 return super().training_step(*arguments, **keywords)
         finally:
             self._is_in_training_step = False
@@ -495,7 +612,7 @@ class ElasticStrategy(ParallelStrategy):
             stack.enter_context(self._attributes.rewound(self._snapshots[batch_index]))
             stack.callback(setattr, self, "_batch", self._batch)
             stack.callback(setattr, self, "_is_standing_in", False)
-            # The values of the step are those on which all ranks have agreed.
+            # The values of the step stay those of this rank's own batch.
             for result in self._trainer._results.values():
                 stack.callback(setattr, result, "_forward_cache", result._forward_cache)
             module._current_fx_name = "training_step"

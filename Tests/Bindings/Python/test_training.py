@@ -5,6 +5,7 @@ import sys
 import textwrap
 from pathlib import Path
 
+import numpy
 import pytest
 from conftest import COMMAND
 
@@ -78,7 +79,7 @@ def test_lightning_gives_a_restarted_rank_the_plain_attributes_and_names_those_t
         assert run("with_attributes.py", fate) == 0
     torch.testing.assert_close(*([torch.load(f"{fate}-{rank}.pt") for rank in range(3)] for fate in ("kill", "calm")))
     assert re.findall(r"Warning: Rank (.) was restarted without the present values of (.*), which", capfd.readouterr().err) == [
-        (rank, '"self.last_loss"') for rank in "01"
+        (rank, '"self.by_lambda", "self.last_loss"') for rank in "01"
     ]
 
 
@@ -95,6 +96,7 @@ def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):
                 self.log("shared", batch.mean(), on_epoch=True, sync_dist=True)
                 self.log("local", batch.mean(), on_step=False, on_epoch=True)
                 self.log("of a step", batch.mean())
+                self.log("on purpose", batch.mean(), on_epoch=True, sync_dist=True, rank_zero_only=True)
                 return self.layer(batch).sum()
             def configure_optimizers(self):
                 return torch.optim.SGD(self.parameters())
@@ -107,38 +109,76 @@ def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):
     # Each of the two ranks is the oldest for a while.
     assert output.count("The training metrics ['local'] cover only the batches of one rank") == 2
     assert output.count("each step's values of ['shared'] lack the batch of that rank") == 1
-    assert "of a step" not in output
+    assert not re.search(r"of a step['\"]|'on purpose'", output)
 
 
-def test_lightning_counts_each_batch_of_all_ranks_once_in_the_metrics_of_an_epoch(run):
+def test_lightning_combines_metrics_by_name_and_counts_each_batch_of_all_ranks_once(run):
     source = """
         import os, lightning, lockstep.lightning, torch, torchmetrics
+        RANK = int(os.environ["RANK"])
+        OF_EPOCH = {"on_step": False, "on_epoch": True, "sync_dist": True}
         class Model(lightning.LightningModule):
             def __init__(self):
                 super().__init__()
                 self.layer = torch.nn.Linear(1, 1)
                 self.total = torchmetrics.SumMetric()
+                self.in_hooks = torchmetrics.SumMetric()
+            def log_in_own_order(self, prefix):
+                self.log_dict(dict(sorted({f"{prefix} a": 1.0 + RANK, f"{prefix} b": 100.0}.items(), reverse=RANK == 1)), sync_dist=True)
+                self.log(f"{prefix} of {RANK}", 10.0 + RANK, sync_dist=True)
+            def on_train_batch_start(self, batch, _):
+                self.in_hooks(batch)
             def training_step(self, batch):
-                # A restarted rank, too, may lack a metric or have another order.
-                for name in sorted(["mean", "sum", "max"], reverse=os.environ["RANK"] == "1"):
-                    self.log(name, batch.mean(), on_step=False, on_epoch=True, sync_dist=True, reduce_fx=name)
-                if batch == 4:
-                    self.log("rare", 7.0, on_step=False, on_epoch=True, sync_dist=True)
-                self.log("step", float(os.environ["RANK"]), sync_dist=True)
+                for name in sorted(["mean", "sum", "max"], reverse=RANK == 1):
+                    self.log(name, batch.mean(), reduce_fx=name, **OF_EPOCH)
+                self.log(f"epoch of {RANK}", 7.0, **OF_EPOCH)
+                if batch != 9:
+                    self.log("skipped", batch.mean(), sync_dist=True)
+                self.log_in_own_order("step")
                 self.total(batch)
                 self.log("total", self.total, on_step=False, on_epoch=True)
                 return self.layer(batch).sum()
+            def on_train_batch_end(self, output, batch, number):
+                assert self.trainer.callback_metrics["skipped"] == [1, 4.5, 6][number]
+                self.log("hook", batch.sum(), reduce_fx="sum", **OF_EPOCH)
+                self.log("step of hook", batch.sum(), reduce_fx="sum", sync_dist=True)
+                self.in_hooks(batch)
             def on_train_epoch_end(self):
-                self.log("end", 1.0, sync_dist=True, reduce_fx="sum")
+                self.log_in_own_order("end")
+                self.log("in hooks", self.in_hooks)
             def configure_optimizers(self):
                 return torch.optim.SGD(self.parameters())
-        trainer = lightning.Trainer(strategy=lockstep.lightning.ElasticStrategy(), max_epochs=2, logger=False)
+        stopping = lightning.pytorch.callbacks.EarlyStopping("end of 1")
+        strategy = lockstep.lightning.ElasticStrategy()
+        trainer = lightning.Trainer(strategy=strategy, max_epochs=2, logger=False, callbacks=[stopping])
         trainer.fit(Model(), torch.utils.data.DataLoader(torch.tensor([[1.0], [9.0], [4.0], [5.0], [6.0]])))
         metrics = {name: float(value) for name, value in trainer.callback_metrics.items()}
-        assert metrics.pop("rare", 7) == 7
-        assert metrics == {"mean": 5, "sum": 25, "max": 9, "step": 0.5, "total": 25, "end": 2}, metrics
+        # Only rank 0 has a batch of its own in the last step.
+        assert metrics == {
+            **{"mean": 5, "sum": 25, "max": 9, "epoch of 0": 7, "epoch of 1": 7, "total": 25, "hook": 25, "in hooks": 50},
+            **{"skipped": 6, "step a": 1, "step b": 100, "step of 0": 10, "step of 1": 11, "step of hook": 6},
+            **{"end a": 1.5, "end b": 100, "end of 0": 10, "end of 1": 11},
+        }, metrics
+        assert stopping.best_score == 11
         """
     assert run(write(source), ranks=2) == 0
+
+
+@pytest.mark.filterwarnings("ignore:The PyTorch API of nested tensors")
+def test_large_attributes_mapped_files_and_tensors_without_plain_memory_are_not_compared(tmp_path):
+    from lockstep.torch._attributes import _is_plain
+
+    words = {str(number): number for number in range(10_000)}
+    assert _is_plain(words)
+    for value in [
+        [words, words],
+        [torch.empty(3 << 20), torch.empty(3 << 20)],
+        numpy.empty(3 << 20),
+        numpy.memmap(tmp_path / "table", mode="w+", shape=1),
+        torch.empty(3, device="meta"),
+        torch.nested.nested_tensor([torch.ones(1), torch.ones(2)]),
+    ]:
+        assert not _is_plain(value)
 
 
 def test_trainer_says_once_that_the_metrics_of_a_subclass_cover_one_rank(run, capfd):
