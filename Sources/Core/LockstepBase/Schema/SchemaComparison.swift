@@ -84,7 +84,14 @@ extension ActorSchema {
         }
         for (name, type) in properties.sorted(by: { $0.key < $1.key }) {
             guard let same = other.properties[name] else { continue }
-            if let difference = types.difference(type, same, of: "property \(name)") { return difference }
+            guard let difference = types.difference(type, same, of: "property \(name)") else { continue }
+            guard variables != nil, rules.refusesRenamedFields else { return difference }
+            // The variables of an actor by key are fields too, but have their own rules, which name the right fix.
+            let loss =
+                rules.isOneWay
+                ? StateUpgrade.loss(reading: other, by: self)
+                : StateUpgrade.loss(running: self, on: here, beside: other, on: there)
+            return loss ?? difference
         }
         return movedKeys(from: other, here: here, there: there, rules)
     }
