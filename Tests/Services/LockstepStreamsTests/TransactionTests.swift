@@ -166,4 +166,52 @@ struct TransactionTests {
             try await streams.expectInvariants()
         }
     }
+
+    @Test("A tombstone outlasts its time until the slowest consumer group has read it")
+    func tombstoneWaitsForGroups() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
+            func commit(_ offset: Int, in group: String) async throws {
+                _ = try await streams.commit(
+                    [(stream.topic[0], offset, "")], as: .init(group: group, member: "", generation: -1))
+            }
+            try await stream.append(0, key: "gone")
+            try await commit(100, in: "ahead")
+            try await commit(-1, in: "none")
+            try await commit(1, in: "slow")
+            try await expectTombstoneToStay(in: stream)
+            // The group need not have read the records after the tombstone, which might be aborted.
+            try await commit(2, in: "slow")
+            try await eventually { try await stream.all() == ["4 Optional(4)"] }
+        }
+    }
+
+    @Test("A tombstone outlasts its time while an actor has yet to get it")
+    func tombstoneWaitsForActors() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
+            try await stream.append(0, key: "gone")
+            // No member hosts the actor, so its first call stays in the outbox, and the later records wait in the stream.
+            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await eventually {
+                try await streams.coordinator.actor(.init(stream: stream.topic.number, name: "ledger"))?.inFlight == 1
+            }
+            try await expectTombstoneToStay(in: stream)
+            try await stream.removeConsumer("ledger")
+            try await eventually { try await stream.all() == ["4 Optional(4)"] }
+        }
+    }
+
+    /// Deletes the key of the stream's only record, and lets the compaction pass the tombstone after its time is up.
+    private func expectTombstoneToStay(in stream: RecordStream<Int?>) async throws {
+        try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
+        try await stream.delete(key: "gone")
+        for offset in 2...4 {
+            try await stream.append(offset, key: "other")
+            try await eventually { try await stream.all().count <= 2 }
+        }
+        #expect(try await stream.all() == ["1 nil", "4 Optional(4)"])
+    }
 }

@@ -394,6 +394,20 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
             pending: pendingPartitions(of: group))
     }
 
+    /// Returns true if a consumer group or an actor has a position in a partition that is before an offset.
+    @Query distributed func hasConsumer(before offset: Int, in id: PartitionID) -> Bool {
+        // A Kafka client can commit a negative number, which counts as no position.
+        func isBefore(_ position: Int?) -> Bool { position.map { $0 >= 0 && $0 < offset } == true }
+
+        var next = positions[PositionKey.first(in: id.stream)...].first?.key
+        while let key = next, key.stream == id.stream {
+            if isBefore(positions[PositionKey(id, key.group)]?.offset) { return true }
+            next = positions[PositionKey.all(of: key.group, in: id.stream).upperBound...].first?.key
+        }
+        return actors[ActorConsumer.Key(stream: id.stream, name: "")...].prefix { $0.key.stream == id.stream }
+            .contains { isBefore($0.value.offsets[id.index]) }
+    }
+
     private func pendingPartitions(of group: String) -> [PartitionName] {
         openTransactions.compactMap { producers[$0.value]?.open }.filter { $0.groups.contains(group) }.flatMap(
             \.positions

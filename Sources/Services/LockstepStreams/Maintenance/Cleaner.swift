@@ -1,7 +1,7 @@
 import Lockstep
 
 /// One pass of the compaction over a partition. It finds the last offset of each key among the dirty batches, and then removes the
-/// earlier records of these keys, the aborted records, the markers, and the tombstones whose time is up.
+/// earlier records of these keys, the aborted records, the markers, and the tombstones that have expired.
 struct Cleaner {
     /// 128 bits of SipHash with this process's random key, so that no producer can make two keys collide.
     private struct KeyDigest: Hashable {
@@ -20,14 +20,20 @@ struct Cleaner {
     /// The number of keys after which a pass takes no further batch. They need about 25 MB.
     private static let keysMax = 700_000
 
-    let shard: StreamShard.Handle
+    private let shard: StreamShard.Handle
     private let target: PartitionTarget
     private let settings: TopicSettings
     private let partition: Partition
     private let now: Int
+    /// The offset before which this pass removes the tombstones; nil if it keeps them all.
+    private let endOfExpiredTombstones: Int?
     private var lastOffsets: [KeyDigest: Int] = [:]
 
-    init(of topic: Topic, _ index: Int, _ partition: Partition, in shard: StreamShard.Handle) {
+    init(
+        of topic: Topic, _ index: Int, _ partition: Partition, in shard: StreamShard.Handle,
+        removingTombstonesBefore end: Int?
+    ) {
+        endOfExpiredTombstones = end
         self.shard = shard
         self.partition = partition
         target = PartitionTarget(id: topic[index].id, revision: topic.revision)
@@ -49,15 +55,11 @@ struct Cleaner {
         return fillsSegment && isWorthwhile || now - since >= settings.compactionLagMax
     }
 
-    private var endOfExpiredTombstones: Int? {
-        partition.cleaning.tombstones.flatMap { now - $0.time >= settings.tombstoneLifetime ? $0.end : nil }
-    }
-
     mutating func run() async throws {
         let (end, cleanedBytes) = areDirtyBatchesDue ? try await indexDirtyBatches() : (firstDirty, 0)
         var range = CleanedRange(count: partition.cleaning.count)
         var offset = partition.start
-        var hasTombstones = false
+        var endOfKeptTombstones: Int?
         while offset < end {
             let batches = try await read(from: offset).filter { $0.batch.endOffset <= end }
             for (batch, isVisible) in batches {
@@ -65,7 +67,7 @@ struct Cleaner {
                 let isLast = batch.endOffset == end
                 if batch.isMarker, isLast { continue }
                 // A batch that version 0.1.0 has stored unchecked may not decode. It stays as it is.
-                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0, hasTombstones: &hasTombstones) })
+                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0, &endOfKeptTombstones) })
                 else { continue }
                 if cleaned.recordCount == 0, !isLast {
                     range.replacements.append(.init(end: batch.endOffset, bytes: nil))
@@ -79,8 +81,10 @@ struct Cleaner {
             range = CleanedRange(count: range.count + 1)
         }
         let waiting = endOfExpiredTombstones == nil ? partition.cleaning.tombstones : nil
-        let tombstones = waiting ?? Partition.Tombstones(end: end, time: shard.group.presentTime.milliseconds)
-        range.completion = .init(end: end, cleanedBytes: cleanedBytes, tombstones: hasTombstones ? tombstones : nil)
+        let tombstones = endOfKeptTombstones.map {
+            waiting ?? Partition.Tombstones(end: $0, time: shard.group.presentTime.milliseconds)
+        }
+        range.completion = .init(end: end, cleanedBytes: cleanedBytes, tombstones: tombstones)
         try await shard.clean(range, of: target)
     }
 
@@ -105,13 +109,13 @@ struct Cleaner {
         return (end, bytes)
     }
 
-    private func keeps(_ entry: inout RecordBatch.Entry, hasTombstones: inout Bool) throws -> Bool {
+    private func keeps(_ entry: inout RecordBatch.Entry, _ endOfKeptTombstones: inout Int?) throws -> Bool {
         // A record without a key is from before the topic was compacted, and nothing replaces it.
         guard let key = try entry.fields.varintBytes() else { return true }
         if let last = lastOffsets[KeyDigest(key)], last > entry.offset { return false }
         guard try entry.fields.varintBytes() == nil else { return true }
         if let end = endOfExpiredTombstones, entry.offset < end { return false }
-        hasTombstones = true
+        endOfKeptTombstones = entry.offset + 1
         return true
     }
 

@@ -30,7 +30,7 @@ struct Maintenance {
             tasks.addTask { await movePartitions() }
             tasks.addTask { await repeating { try await conversion.step() } }
             // One node compacts one partition at a time, which bounds the memory.
-            tasks.addTask { await repeating { try await clean() } }
+            tasks.addTask { await compact() }
             tasks.addTask { await observeTopics() }
             var keptCount = 0
             await repeating {
@@ -108,14 +108,26 @@ struct Maintenance {
         await repeating { try await ShardKeeper(index: shard, streams: streams, observations: observations).step() }
     }
 
-    private func clean() async throws {
+    private func compact() async {
+        var expiry = TombstoneExpiry(asking: streams.coordinator)
+        await repeating {
+            expiry.endPauses()
+            try await cleanPartitions(&expiry)
+        }
+    }
+
+    private func cleanPartitions(_ expiry: inout TombstoneExpiry) async throws {
         for topic in try await streams.router.topics(nil).values where topic.settings.isCompacted {
             for (index, home) in topic.homes.enumerated() where topic.move?.index != index {
                 guard let partition = observations.partitions.withLock({ $0[topic[index].id] }) else { continue }
-                var cleaner = Cleaner(of: topic, index, partition, in: try await streams.router.shard(home))
-                guard cleaner.isDue, cleaner.shard.group.isLedHere else { continue }
+                let shard = try await streams.router.shard(home)
+                guard shard.group.isLedHere else { continue }
                 do {
-                    try await cleaner.run()
+                    let end = try await expiry.end(
+                        in: topic[index].id, partition, lifetime: topic.settings.tombstoneLifetime,
+                        at: shard.group.presentTime.milliseconds)
+                    var cleaner = Cleaner(of: topic, index, partition, in: shard, removingTombstonesBefore: end)
+                    if cleaner.isDue { try await cleaner.run() }
                 } catch  where Self.concernsOnePartition(error) {}
             }
         }
