@@ -186,6 +186,25 @@ struct StreamTests {
         }
     }
 
+    @Test("An identity is refused for another record, also after the stream has grown", arguments: [1, 2])
+    func reusedIdentity(partitions: Int) async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Set<Int>.self)
+            let id = WriteID(producer: "till", sequence: 7)
+            let value = Set(0..<100)
+            let first = try await stream.append(value, key: "abc", id: id)
+            try await stream.grow(toPartitions: partitions)
+            await #expect(throws: StreamError.sequenceReused(7)) { try await stream.append([1], key: "abc", id: id) }
+            await #expect(throws: StreamError.sequenceReused(7)) { try await stream.append(value, key: "x", id: id) }
+
+            var reordered = Set<Int>(minimumCapacity: 10_000)
+            reordered.formUnion(value)
+            try #require(Array(reordered) != Array(value))
+            #expect(try await stream.append(reordered, key: "abc", id: id) == first)
+            #expect(try await stream.all().count == 1)
+        }
+    }
+
     @Test("A write that is repeated with its identity is stored once")
     func repeats() async throws {
         try await withCluster(of: 2) { nodes in

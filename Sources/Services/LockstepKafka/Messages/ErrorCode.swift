@@ -67,7 +67,7 @@ enum ErrorCode: Int {
             case .corruptBatch: .corruptMessage
             case .outOfOrder: .outOfOrderSequenceNumber
             case .staleEpoch, .fencedProducer: .invalidProducerEpoch
-            case .sequencePassed: .duplicateSequenceNumber
+            case .sequencePassed, .sequenceReused: .duplicateSequenceNumber
             case .invalidGroupName: .invalidGroupID
             case .noSuchGroup: .groupIDNotFound
             case .groupInUse: .nonEmptyGroup

@@ -32,15 +32,21 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     ///   - key: The key. Records with one key go to one partition, and so keep their order.
     ///   - headers: The headers.
     ///   - id: An identity with which the program can repeat the call after an error or a restart. The repeat stores nothing, and
-    ///     returns the first place, if it has the same key. Make the calls of one producer one after the other.
-    /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/batchTooLarge(bytes:)``, ``StreamError/sequencePassed(last:)``, or the
-    ///   error of encoding the value.
+    ///     returns the first place, if it has the same key and value. Make the calls of one producer one after the other.
+    /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/batchTooLarge(bytes:)``, ``StreamError/sequencePassed(last:)``,
+    ///   ``StreamError/sequenceReused(_:)``, or the error of encoding the value.
     @discardableResult
     public func append(_ value: Value, key: String? = nil, headers: [RecordHeader] = [], id: WriteID? = nil)
         async throws -> RecordID
     {
-        try await append(
-            RawRecord(key: key, value: ValueCoding.bytes(of: value), headers: headers), by: key ?? id?.producer, id: id)
+        let record = try RawRecord(key: key, value: ValueCoding.bytes(of: value), headers: headers)
+        guard let id else { return try await append(record, by: key, as: nil) }
+        // The record's bytes cannot be compared, because JSON has the members of sets and dictionaries in any order.
+        let digest = StateHasher.digest { writer in
+            try writer.write(key)
+            try writer.write(value)
+        }
+        return try await append(record, by: key ?? id.producer, as: (id, digest))
     }
 
     /// Appends a tombstone: a record without a value. The compaction then removes the key's records, and later the tombstone.
@@ -48,31 +54,32 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// - Throws: ``StreamError/noSuchStream(_:)``.
     @discardableResult
     public func delete(key: String) async throws -> RecordID {
-        try await append(RawRecord(key: key, value: nil), by: key, id: nil)
+        try await append(RawRecord(key: key, value: nil), by: key, as: nil)
     }
 
-    private func append(_ record: RawRecord, by key: String?, id: WriteID?) async throws -> RecordID {
+    private typealias IdentifiedWrite = (id: WriteID, digest: UInt64)
+
+    private func append(_ record: RawRecord, by key: String?, as write: IdentifiedWrite?) async throws -> RecordID {
         try await streams.router.retrying {
             let topic = topic
-            if let id, let key, !topic.formerCounts.isEmpty,
-                let first = try await find(id, by: key, beforeGrowthOf: topic)
+            if let write, let key, !topic.formerCounts.isEmpty,
+                let first = try await find(write, by: key, beforeGrowthOf: topic)
             {
                 return first
             }
             let partition =
                 key.map { Self.partition(for: $0, among: topic.homes.count) } ?? .random(in: topic.homes.indices)
-            let outcome = try await streams.append(
-                [Append(batch: topic.batch(of: [record]), id: id)], to: [topic[partition]], preparedFor: topic.revision)[
-                    0]
+            let request = try Append(batch: topic.batch(of: [record]), id: write?.id, digest: write?.digest)
+            let outcome = try await streams.append([request], to: [topic[partition]], preparedFor: topic.revision)[0]
             return RecordID(partition: partition, offset: try outcome.get().offset)
         }
     }
 
     /// Returns the place of a write in a partition that its key has had while the stream was smaller.
-    private func find(_ write: WriteID, by key: String, beforeGrowthOf topic: Topic) async throws -> RecordID? {
+    private func find(_ write: IdentifiedWrite, by key: String, beforeGrowthOf topic: Topic) async throws -> RecordID? {
         let indices = topic.formerCounts.map { Self.partition(for: key, among: $0) }
         let outcomes = try await streams.router.route(indices.map { topic[$0] }) { shard, _, targets in
-            try await shard.find(write, in: targets)
+            try await shard.find(write.id, digest: write.digest, in: targets)
         }
         return try zip(indices, outcomes).map { RecordID(partition: $0, offset: try $1.get().offset) }.first {
             $0.offset >= 0

@@ -24,6 +24,8 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case staleEpoch
     /// The producer has stored a later sequence number, and this one is not among its last five. The call has stored nothing.
     case sequencePassed(last: Int)
+    /// The producer has stored another key or value with this sequence number. The call has stored nothing.
+    case sequenceReused(Int)
     /// The name of a consumer group is empty, or longer than 1,000 bytes.
     case invalidGroupName
     /// No consumer group has this name.
@@ -88,6 +90,8 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .staleEpoch: "The producer has begun a later epoch. Send the records in that epoch."
         case .sequencePassed(let last):
             "The producer has reached the sequence number \(last), so this write was not stored now. Send the writes of a producer one after the other."
+        case .sequenceReused(let sequence):
+            "The producer has stored another record with the sequence number \(sequence), so this record was not stored. Give a new record a higher number."
         case .invalidGroupName: "The name of a consumer group must have 1 to 1,000 bytes."
         case .noSuchGroup(let name): "The consumer group \"\(name)\" does not exist."
         case .groupInUse(let name): "The consumer group \"\(name)\" has members. Stop them first."

@@ -47,7 +47,7 @@ struct PartitionLogs {
         _ lastEarlierProducer: Int, at now: Int
     ) throws(StreamError) -> Int? {
         func written(_ sequence: Int) -> Producer.Written {
-            .init(sequence: sequence, count: batch.recordCount, offset: partition.end)
+            .init(sequence: sequence, count: batch.recordCount, offset: partition.end, digest: append.digest)
         }
         if let id = append.id { return try producer.note(written(id.sequence), at: now) }
         // The transactions of Swift have no sequence numbers, because their calls run once.

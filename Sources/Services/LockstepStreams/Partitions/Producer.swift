@@ -28,6 +28,8 @@ struct Producer: Codable, Sendable {
         let count: Int
         /// The offset of the first record.
         let offset: Int
+        /// The ``Append/digest``; nil for a batch of a Kafka producer or of an earlier release.
+        var digest: UInt64?
     }
 
     /// The number of batches that are remembered. Kafka lets an idempotent producer have five unanswered requests.
@@ -71,7 +73,10 @@ struct Producer: Codable, Sendable {
 
     /// Notes the batch of a Swift producer, whose sequence numbers only have to rise. Returns the offset of a repeated batch.
     mutating func note(_ batch: Written, at time: Int) throws(StreamError) -> Int? {
-        if let original = recent.first(where: { $0.sequence == batch.sequence }) { return original.offset }
+        if let original = recent.first(where: { $0.sequence == batch.sequence }) {
+            if let digest = original.digest, digest != batch.digest { throw .sequenceReused(batch.sequence) }
+            return original.offset
+        }
         if let last = recent.last?.sequence, batch.sequence < last { throw .sequencePassed(last: last) }
         recent = recent.suffix(Self.recentCount - 1) + [batch]
         lastActive = time

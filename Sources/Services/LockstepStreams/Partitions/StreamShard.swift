@@ -208,10 +208,13 @@ distributed actor StreamShard: ClientAware {
     }
 
     /// Returns the offset at which a write of Swift was stored in each partition; −1 if the write is new there.
-    @Query distributed func find(_ write: WriteID, in targets: [PartitionTarget]) throws -> [PartitionResult] {
-        try results(for: targets, count: targets.count) { place, _, result in
+    @Query distributed func find(_ write: WriteID, digest: UInt64, in targets: [PartitionTarget]) throws
+        -> [PartitionResult]
+    {
+        let batch = Producer.Written(sequence: write.sequence, count: 1, offset: 0, digest: digest)
+        return try results(for: targets, count: targets.count) { place, _, result in
             var producer = logs.producers[ProducerKey(partition: targets[place].id, name: write.producer)]
-            result.offset = try producer?.note(.init(sequence: write.sequence, count: 1, offset: 0), at: 0) ?? -1
+            result.offset = try producer?.note(batch, at: 0) ?? -1
         }
     }
 
