@@ -29,12 +29,18 @@ struct StreamReader {
     private var decodedEnd = 0
     /// True if the shards may have records that the changes will not bring.
     private var isBehind = true
+    /// Nil for a reader with a committed position.
+    private var missedTombstones: MissedTombstones?
 
-    init(of topic: Topic, in streams: Streams, from offsets: [Int: Int], takesNewPartitions: Bool) {
+    init(
+        of topic: Topic, in streams: Streams, from offsets: [Int: Int], takesNewPartitions: Bool,
+        reporting missedTombstones: MissedTombstones? = nil
+    ) {
         self.topic = topic
         self.streams = streams
         self.offsets = offsets
         self.takesNewPartitions = takesNewPartitions
+        self.missedTombstones = missedTombstones
     }
 
     /// Returns the next event that was read; nil if the reader has to advance first.
@@ -110,6 +116,8 @@ struct StreamReader {
             Fetch.Options(bytesMax: Self.fetchBytesMax, isCommitted: true), from: wanted.map { topic[$0.key] })
         var read: Deque<(partition: Int, piece: Piece)> = []
         var hasMore = false
+        // A fetch that throws is repeated, and must find the same gaps again.
+        var missed = missedTombstones
         for ((partition, offset), outcome) in zip(wanted, outcomes) {
             if case .failure(StreamError.offsetOutOfRange) = outcome,
                 case let start = try await streams.offsets(of: [topic[partition]])[0].get().start, offset < start
@@ -118,6 +126,9 @@ struct StreamReader {
                 hasMore = true
             } else {
                 let result = try outcome.get()
+                if let gap = missed?.gap(before: result, from: offset, in: partition) {
+                    read.append((partition, .gap(gap)))
+                }
                 read += try result.parsedBatches().map { (partition, .batch($0.batch, isVisible: $0.isVisible)) }
                 if result.nextBatchBytes != nil { hasMore = true }
             }
@@ -125,6 +136,7 @@ struct StreamReader {
         // The partitions may have moved, or there may be more of them.
         if !hasMore, try await streams.topic(of: topic[0]).revision != topic.revision { watch = nil }
         pieces = read
+        missedTombstones = missed
         isBehind = hasMore
     }
 }

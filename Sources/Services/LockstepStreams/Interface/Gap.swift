@@ -4,6 +4,10 @@ public struct Gap: Codable, Sendable, Hashable {
     public enum Reason: String, Codable, Sendable {
         /// The retention or an operator has removed the records before they were read.
         case removed
+        /// The compaction has removed tombstones before they were read, so a copy of the partition may have deleted keys. Build that copy anew.
+        ///
+        /// The tombstones lay between the records that follow, so ``Gap/offsets`` is empty, and begins at the reader's next offset.
+        case tombstonesExpired
         /// The value is not of the reader's type. A reader of `[UInt8]` can read it.
         case undecodable
         /// Version 0.1.0 could not read compressed records. Only a call of an actor that this version has left can have this reason.

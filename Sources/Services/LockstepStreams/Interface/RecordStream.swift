@@ -140,7 +140,7 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Returns the committed records from a start on, and then each new record. The sequence never ends by itself.
     ///
-    /// The stream does not wait for a reader. A reader that falls behind the retention gets ``StreamEvent/missed(_:)``.
+    /// The stream does not wait for a reader. A reader that falls behind the retention, or misses a tombstone, gets ``StreamEvent/missed(_:)``.
     ///
     /// - Parameters:
     ///   - start: The place at which to begin. It is fixed when this method returns.
@@ -148,7 +148,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// - Throws: ``StreamError/noSuchStream(_:)``, ``StreamError/noSuchPartition(_:stream:)`` or ``StreamError/offsetOutOfRange(_:)``.
     public func records(from start: StreamStart = .earliest, partitions: [Int]? = nil) async throws -> Records<Value> {
         let offsets = try await resolve(start, in: partitions)
-        return Records(streams: streams, topic: topic, offsets: offsets, takesNewPartitions: partitions == nil)
+        return Records(
+            streams: streams, topic: topic, start: start, offsets: offsets, takesNewPartitions: partitions == nil)
     }
 
     /// Returns the offsets that each partition keeps, by the partition's index.

@@ -13,13 +13,17 @@ import Lockstep
 public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
     let streams: Streams
     let topic: Topic
+    let start: StreamStart
     /// The first offset of each partition.
     let offsets: [Int: Int]
     let takesNewPartitions: Bool
 
     /// Returns an iterator that begins at the start of the sequence.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(reader: StreamReader(of: topic, in: streams, from: offsets, takesNewPartitions: takesNewPartitions))
+        Iterator(
+            reader: StreamReader(
+                of: topic, in: streams, from: offsets, takesNewPartitions: takesNewPartitions,
+                reporting: MissedTombstones(from: start, at: offsets)))
     }
 
     /// An iterator over the events of a stream.

@@ -28,6 +28,10 @@ struct Cleaner {
     /// The offset before which this pass removes the tombstones; nil if it keeps them all.
     private let endOfExpiredTombstones: Int?
     private var lastOffsets: [KeyDigest: Int] = [:]
+    /// The offset after the last tombstone that this pass has kept so far.
+    private var endOfKeptTombstones: Int?
+    /// The offset after the last expired tombstone that this pass has removed so far.
+    private var endOfRemovedTombstones: Int?
 
     init(
         of topic: Topic, _ index: Int, _ partition: Partition, in shard: StreamShard.Handle,
@@ -59,7 +63,6 @@ struct Cleaner {
         let (end, cleanedBytes) = areDirtyBatchesDue ? try await indexDirtyBatches() : (firstDirty, 0)
         var range = CleanedRange(count: partition.cleaning.count)
         var offset = partition.start
-        var endOfKeptTombstones: Int?
         while offset < end {
             let batches = try await read(from: offset).filter { $0.batch.endOffset <= end }
             for (batch, isVisible) in batches {
@@ -67,8 +70,7 @@ struct Cleaner {
                 let isLast = batch.endOffset == end
                 if batch.isMarker, isLast { continue }
                 // A batch that version 0.1.0 has stored unchecked may not decode. It stays as it is.
-                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0, &endOfKeptTombstones) })
-                else { continue }
+                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0) }) else { continue }
                 if cleaned.recordCount == 0, !isLast {
                     range.replacements.append(.init(end: batch.endOffset, bytes: nil))
                 } else if cleaned.recordCount < batch.recordCount {
@@ -77,6 +79,7 @@ struct Cleaner {
             }
             offset = batches.last?.batch.endOffset ?? end
             guard !range.replacements.isEmpty else { continue }
+            range.endOfRemovedTombstones = endOfRemovedTombstones
             try await shard.clean(range, of: target)
             range = CleanedRange(count: range.count + 1)
         }
@@ -109,12 +112,15 @@ struct Cleaner {
         return (end, bytes)
     }
 
-    private func keeps(_ entry: inout RecordBatch.Entry, _ endOfKeptTombstones: inout Int?) throws -> Bool {
+    private mutating func keeps(_ entry: inout RecordBatch.Entry) throws -> Bool {
         // A record without a key is from before the topic was compacted, and nothing replaces it.
         guard let key = try entry.fields.varintBytes() else { return true }
         if let last = lastOffsets[KeyDigest(key)], last > entry.offset { return false }
         guard try entry.fields.varintBytes() == nil else { return true }
-        if let end = endOfExpiredTombstones, entry.offset < end { return false }
+        if let end = endOfExpiredTombstones, entry.offset < end {
+            endOfRemovedTombstones = entry.offset + 1
+            return false
+        }
         endOfKeptTombstones = entry.offset + 1
         return true
     }

@@ -23,5 +23,7 @@ struct CleanedRange: Codable, Sendable {
     /// The ``Partition/Cleaning/count`` at which the batches were read.
     let count: Int
     var replacements: [Replacement] = []
+    /// The offset after the last expired tombstone that the pass has removed, with these replacements or before.
+    var endOfRemovedTombstones: Int?
     var completion: Completion?
 }

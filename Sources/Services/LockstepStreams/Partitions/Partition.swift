@@ -37,6 +37,8 @@ struct Partition: Codable, Sendable {
         /// The arrival of the first dirty batch.
         var dirtySince: Int?
         var tombstones: Tombstones?
+        /// The offset after the last tombstone that has expired and is gone.
+        var endOfRemovedTombstones: Int?
     }
 
     var phase = Phase.serving

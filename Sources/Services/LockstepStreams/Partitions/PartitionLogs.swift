@@ -195,6 +195,7 @@ struct PartitionLogs {
     /// Replaces batches by their cleaned forms. The batches that the retention has removed meanwhile stay removed.
     mutating func apply(_ range: CleanedRange, to id: PartitionID, _ partition: inout Partition) {
         partition.cleaning.count += 1
+        if let end = range.endOfRemovedTombstones { partition.cleaning.endOfRemovedTombstones = end }
         for replacement in range.replacements {
             let key = BatchKey(id, end: replacement.end)
             guard let former = batches.summaries[key] else { continue }

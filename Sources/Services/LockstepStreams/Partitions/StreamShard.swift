@@ -275,6 +275,7 @@ distributed actor StreamShard: ClientAware {
                 throw StreamError.offsetOutOfRange(fetch.offset)
             }
             logs.read(fetch, options, of: targets[place].id, partition, into: &result, total: &total)
+            if partition.cleaning.count > 0 { result.cleaning = partition.cleaning }
         }
     }
 

@@ -1,0 +1,29 @@
+/// Finds out whether the compaction has removed a tombstone that a reader needs.
+///
+/// Only a reader without a committed position needs this, because ``TombstoneExpiry`` waits for all other readers.
+struct MissedTombstones {
+    /// For each partition, the offset before which a removed tombstone needs no report. A partition has no entry until the reader may know one of its values.
+    private var harmlessEnds: [Int: Int]
+
+    /// - Parameter offsets: The offsets at which `start` lets the reader begin.
+    init(from start: StreamStart, at offsets: [Int: Int]) {
+        harmlessEnds =
+            switch start {
+            case .earliest, .time: [:]
+            case .latest: offsets
+            case .offsets(let given): given.filter { $0.value > 0 }
+            }
+    }
+
+    /// Returns the gap that precedes the batches of a fetch from an offset; nil if the reader has missed no further tombstone.
+    mutating func gap(before result: PartitionResult, from offset: Int, in partition: Int) -> Gap? {
+        guard let harmlessEnd = harmlessEnds[partition] else {
+            // The compacted part has each key once, so a new reader gets no value that a tombstone in that part deletes.
+            harmlessEnds[partition] = result.cleaning?.end ?? 0
+            return nil
+        }
+        guard let end = result.cleaning?.endOfRemovedTombstones, end > max(offset, harmlessEnd) else { return nil }
+        harmlessEnds[partition] = end
+        return Gap(partition: partition, offsets: offset..<offset, reason: .tombstonesExpired)
+    }
+}

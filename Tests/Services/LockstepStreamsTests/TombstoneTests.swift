@@ -1,0 +1,125 @@
+import Lockstep
+import LockstepTesting
+import Testing
+
+@testable import LockstepStreams
+
+@Suite("Tombstones and slow readers", .timeLimit(.minutes(2)))
+struct TombstoneTests {
+    @Test("A tombstone outlasts its time until the slowest consumer group has read it")
+    func tombstoneWaitsForGroups() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
+            func commit(_ offset: Int, in group: String) async throws {
+                _ = try await streams.commit(
+                    [(stream.topic[0], offset, "")], as: .init(group: group, member: "", generation: -1))
+            }
+            try await stream.append(0, key: "gone")
+            try await commit(100, in: "ahead")
+            try await commit(-1, in: "none")
+            try await commit(1, in: "slow")
+            try await expectTombstoneToStay(in: stream)
+            // The group need not have read the records after the tombstone, which might be aborted.
+            try await commit(2, in: "slow")
+            try await eventually { try await stream.all() == ["4 Optional(4)"] }
+        }
+    }
+
+    @Test("A tombstone outlasts its time while an actor has yet to get it")
+    func tombstoneWaitsForActors() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int?.self, retention: .compacted)
+            try await stream.append(0, key: "gone")
+            // No member hosts the actor, so its first call stays in the outbox, and the later records wait in the stream.
+            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await eventually {
+                try await streams.coordinator.actor(.init(stream: stream.topic.number, name: "ledger"))?.inFlight == 1
+            }
+            try await expectTombstoneToStay(in: stream)
+            try await stream.removeConsumer("ledger")
+            try await eventually { try await stream.all() == ["4 Optional(4)"] }
+        }
+    }
+
+    @Test("A reader that resumes before an expired tombstone gets one gap, and a new reader gets none")
+    func resumedReader() async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int?.self, retention: .compacted)
+            try await stream.append(0, key: "gone")
+            try await stream.append(1, key: "early")
+            try await stream.delete(key: "gone")
+            try await stream.append(3, key: "late")
+            try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
+            try await eventually { try await stream.all() == ["1 Optional(1)", "3 Optional(3)"] }
+
+            let gap = Gap(partition: 0, offsets: 1..<1, reason: .tombstonesExpired)
+            let starts: [(StreamStart, [Gap], records: [Int])] = [
+                (.offsets([0: 1]), [gap], [1, 3]), (.offsets([0: 3]), [], [3]), (.offsets([0: 0]), [], [1, 3]),
+                (.earliest, [], [1, 3]),
+            ]
+            for (start, gaps, records) in starts {
+                var reader = try await stream.records(from: start).makeAsyncIterator()
+                let events = try await read(&reader, upTo: 3)
+                #expect(events.gaps == gaps)
+                #expect(events.records == records)
+            }
+        }
+    }
+
+    @Test("A reader that pauses gets a gap only if it may have read the deleted value", arguments: [true, false])
+    func pausedReader(hasReadValue: Bool) async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: String.self, retention: .compacted)
+            // Each of these values takes a fetch of its own.
+            for key in ["gone", "b", "c", "d"] {
+                try await stream.append(String(repeating: "x", count: 200_000), key: key)
+            }
+            try await stream.delete(key: "gone")
+            try await stream.append("last", key: "e")
+            var reader = try await stream.records().makeAsyncIterator()
+            if hasReadValue { _ = try await reader.next() }
+            try await stream.configure(["max.compaction.lag.ms": "1"])
+            try await eventually {
+                let options = Fetch.Options(bytesMax: 1, isCommitted: true)
+                let fetched = try await stream.streams.fetch(
+                    [Fetch(from: 6, bytesMax: 1)], options, from: [stream.topic[0]])
+                return try fetched[0].get().cleaning?.end == 6
+            }
+            _ = try await read(&reader, upTo: 1)
+            try await stream.configure(["delete.retention.ms": "1"])
+            try await eventually { try await stream.all().count == 4 }
+
+            let events = try await read(&reader, upTo: 5)
+            #expect(events.gaps.map(\.reason) == (hasReadValue ? [.tombstonesExpired] : []))
+            #expect(events.records == [2, 3, 5])
+        }
+    }
+
+    /// Returns the gaps and the offsets of the records that a reader gets, up to the record at an offset.
+    private func read<Value>(_ reader: inout Records<Value>.Iterator, upTo last: Int) async throws -> (
+        gaps: [Gap], records: [Int]
+    ) {
+        var gaps: [Gap] = []
+        var records: [Int] = []
+        while records.last != last, let event = try await reader.next() {
+            switch event {
+            case .missed(let gap): gaps.append(gap)
+            case .record(let record): records.append(record.id.offset)
+            }
+        }
+        return (gaps, records)
+    }
+
+    /// Deletes the key of the stream's only record, and lets the compaction pass the tombstone after its time is up.
+    private func expectTombstoneToStay(in stream: RecordStream<Int?>) async throws {
+        try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
+        try await stream.delete(key: "gone")
+        for offset in 2...4 {
+            try await stream.append(offset, key: "other")
+            try await eventually { try await stream.all().count <= 2 }
+        }
+        #expect(try await stream.all() == ["1 nil", "4 Optional(4)"])
+    }
+}
