@@ -137,8 +137,9 @@ def test_a_moment_before_the_cluster_is_refused_with_the_earliest_moment():
     before = moment()
     with WindowStore(nodes=[0]) as store:
         store.back_up("backup")
-        with refused("had no durable group") as refusal:
-            store.restore("backup", "--until", before)
+        for early in ["@0", before]:
+            with refused("had no durable group") as refusal:
+                store.restore("backup", "--until", early)
         store.restore("backup", "--until", re.search(r"earliest moment of this backup is (\S+Z)", str(refusal.value))[1])
 
 

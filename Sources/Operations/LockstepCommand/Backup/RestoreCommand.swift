@@ -67,12 +67,7 @@ struct RestoreCommand: ParsableCommand {
         try checkTime(in: source)
         var restore = try Restore(source, until: moment, for: names, promotions: promotions)
         if anyRelease { restore.allowAnyRelease() }
-        guard !restore.histories.isEmpty else {
-            let earliest = try source.firstCreationTime() ?? source.moments.upperBound
-            throw ProgramFailure(
-                "The earliest moment of this backup is \((earliest + .nanoseconds(1)).text), because the cluster had no durable group before. Check --until."
-            )
-        }
+        guard !restore.histories.isEmpty else { throw try refusalOfTimeBeforeCluster(in: source) }
         // All directories are marked first, so that an interrupted restore leaves no node without a directory.
         let directories = try names.map { try DirectoryCopy(on: LocalDisk("\(to)/\($0)")) }
         for (name, directory) in zip(names, directories) {
@@ -108,6 +103,13 @@ struct RestoreCommand: ParsableCommand {
         )
     }
 
+    private func refusalOfTimeBeforeCluster(in source: Backup) throws -> ProgramFailure {
+        let earliest = try source.firstCreationTime() ?? source.moments.upperBound
+        return ProgramFailure(
+            "The earliest moment of this backup is \((earliest + .nanoseconds(1)).text), because the cluster had no durable group before. Check --until."
+        )
+    }
+
     private func checkTime(in source: Backup) throws {
         guard let until, let moment, !source.moments.contains(moment) else { return }
         guard moment < source.moments.lowerBound else {
@@ -115,6 +117,7 @@ struct RestoreCommand: ParsableCommand {
                 "The backup ends at \(source.moments.upperBound.text), before \(until.text). Take a later backup, or leave out --until."
             )
         }
+        guard source.moments.lowerBound.nanoseconds > 0 else { throw try refusalOfTimeBeforeCluster(in: source) }
         let reason =
             source.shortestGroup.map {
                 "the history of \"\($0)\" begins then. LOCKSTEP_RECOVERY_WINDOW keeps more history"
