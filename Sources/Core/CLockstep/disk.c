@@ -51,6 +51,10 @@ uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count) {
 
 int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_DIRECT) == 0 ? 0 : -errno; }
 
+int lockstep_start_writeback(int descriptor) {
+    return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ? 0 : -errno;
+}
+
 int lockstep_file_identity(const char *path, uint64_t *device, uint64_t *inode) {
     struct statx status;
     if (statx(AT_FDCWD, path, 0, STATX_INO, &status) == 0) {

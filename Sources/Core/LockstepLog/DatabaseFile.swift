@@ -21,7 +21,7 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
         while try reader.next() != nil {}
     }
 
-    /// The size of the pieces in which a file is read, and after four of which a copy is flushed.
+    /// The size of the pieces in which a file is read.
     private static let pieceBytes = 1 << 18
 
     /// Reads a file in pieces, and checks the whole file before it returns the last piece.
@@ -90,9 +90,8 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
         package func append(_ piece: [UInt8]) throws(LogError) {
             let buffer = BlockBuffer()
             buffer.append(piece)
-            try file?.write(buffer.bytes, at: result.bytes)
+            try file?.writeInSteps(buffer.bytes, at: result.bytes)
             count(buffer)
-            if result.bytes.isMultiple(of: 4 * pieceBytes) { try file?.sync() }
         }
 
         private func count(_ piece: BlockBuffer) {

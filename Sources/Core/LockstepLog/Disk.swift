@@ -86,6 +86,9 @@ package protocol DiskFile: Sendable {
     /// Gives an empty file space that reads as zeros, without writing that space. Returns false if that has failed.
     func allocate(bytes: Int) -> Bool
 
+    /// Begins to move the written bytes to the disk, after the bytes of the last such call have arrived. This makes nothing durable.
+    func startWriteback() throws(LogError)
+
     /// Makes the contents durable. After a failure they are unknown, whatever a later call reports.
     func sync() throws(LogError)
 
@@ -97,6 +100,26 @@ extension DiskFile {
     package var isInPlace: Bool { true }
 
     package func allocate(bytes: Int) -> Bool { false }
+
+    package func startWriteback() throws(LogError) {}
+
+    /// Writes the next piece of a long file. The caller syncs the file after the last piece.
+    ///
+    /// Commits on the same disk would wait for one long flush at the end, so the bytes go to the disk in steps. Most steps
+    /// are not syncs, because a sync stops the writer for a commit of the file system's journal.
+    func writeInSteps(_ piece: UnsafeRawBufferPointer, at offset: Int) throws(LogError) {
+        let writebackBytes = 1 << 20
+        // Some file systems ignore a writeback, and a disk may keep the bytes in its own cache.
+        let syncBytes = 8 << 20
+        func completes(_ stepBytes: Int) -> Bool { (offset + piece.count) / stepBytes > offset / stepBytes }
+
+        try write(piece, at: offset)
+        if completes(syncBytes) {
+            try sync()
+        } else if completes(writebackBytes) {
+            try startWriteback()
+        }
+    }
 
     /// Reads a range of the file into a buffer, as far as the file goes. A sector that the disk cannot read is damage.
     func read(_ range: Range<Int>, into buffer: BlockBuffer) throws(LogError) {

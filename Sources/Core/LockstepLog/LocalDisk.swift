@@ -148,6 +148,15 @@ private final class LocalFile: DiskFile {
 
     func allocate(bytes: Int) -> Bool { posix_fallocate(descriptor, 0, bytes) == 0 }
 
+    func startWriteback() throws(LogError) {
+        switch -lockstep_start_writeback(descriptor) {
+        case 0: break
+        // Some sandboxes lack the call, or forbid it.
+        case ENOSYS, EPERM, EINTR: try sync()
+        case let error: throw .failed("write to", path, errno: error)
+        }
+    }
+
     func sync() throws(LogError) { try attempt("sync", path) { fdatasync(descriptor) } }
 }
 

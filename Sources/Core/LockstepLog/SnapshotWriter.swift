@@ -4,9 +4,6 @@
 package final class SnapshotWriter: @unchecked Sendable {
     private typealias Header = Snapshot.FrameHeader
 
-    /// The bytes after which the file is flushed. Commits on the same disk would wait behind one long flush at the end.
-    private static let flushBytes = 1 << 20
-
     package private(set) var snapshot: Snapshot
     private let disk: any Disk
     /// Nil once the file is finished, since a member may receive thousands of layers.
@@ -32,9 +29,7 @@ package final class SnapshotWriter: @unchecked Sendable {
         var layer = snapshot.top
         layer.checksum = buffer.checksum(of: Header.size..<buffer.count, after: layer.checksum)
         buffer[word: Header.checksum] = layer.checksum
-        try file?.write(buffer.bytes, at: layer.bytes)
-        let isFlushDue = (layer.bytes + buffer.count) / Self.flushBytes > layer.bytes / Self.flushBytes
-        if isFlushDue { try file?.sync() }
+        try file?.writeInSteps(buffer.bytes, at: layer.bytes)
         layer.bytes += buffer.count
         snapshot.top = layer
     }

@@ -14,6 +14,11 @@ uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count)
 /// Lets the reads and writes of a file bypass the page cache. Some file systems refuse that.
 int lockstep_bypass_cache(int descriptor);
 
+/// Waits for the pages of a file that are on their way to the disk, and sends the other changed pages. Returns 0, or a negated errno.
+///
+/// This makes nothing durable. A failed write that this call has reported is not reported again by the next sync.
+int lockstep_start_writeback(int descriptor);
+
 /// Finds the device and the inode of a path. Returns 0, or a negated errno.
 ///
 /// Unlike `stat`, this does not ask for the file's times. After that question, Linux gives the next write a new time, and the next sync
