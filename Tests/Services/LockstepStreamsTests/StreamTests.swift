@@ -205,6 +205,16 @@ struct StreamTests {
         }
     }
 
+    @Test("A repeat is recognized after the type of its value has changed, if its bytes are the same")
+    func repeatWithAnotherType() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let id = WriteID(producer: "till", sequence: 1)
+            let first = try await streams.stream("a", of: Int.self).append(3, id: id)
+            #expect(try await streams.stream("a", of: Double.self).append(3, id: id) == first)
+        }
+    }
+
     @Test("A write that is repeated with its identity is stored once")
     func repeats() async throws {
         try await withCluster(of: 2) { nodes in

@@ -46,14 +46,7 @@ struct TombstoneTests {
     @Test("A reader that resumes before an expired tombstone gets one gap, and a new reader gets none")
     func resumedReader() async throws {
         try await withCluster(of: 1) { nodes in
-            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int?.self, retention: .compacted)
-            try await stream.append(0, key: "gone")
-            try await stream.append(1, key: "early")
-            try await stream.delete(key: "gone")
-            try await stream.append(3, key: "late")
-            try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
-            try await eventually { try await stream.all() == ["1 Optional(1)", "3 Optional(3)"] }
-
+            let stream = try await streamWithExpiredTombstone(on: nodes)
             let gap = Gap(partition: 0, offsets: 1..<1, reason: .tombstonesExpired)
             let starts: [(StreamStart, [Gap], records: [Int])] = [
                 (.offsets([0: 1]), [gap], [1, 3]), (.offsets([0: 3]), [], [3]), (.offsets([0: 0]), [], [1, 3]),
@@ -95,6 +88,38 @@ struct TombstoneTests {
             #expect(events.gaps.map(\.reason) == (hasReadValue ? [.tombstonesExpired] : []))
             #expect(events.records == [2, 3, 5])
         }
+    }
+
+    @Test("A new consumer is refused before an expired tombstone, and a consumer with a position goes on")
+    func newConsumer() async throws {
+        struct Reached: Error {}
+        try await withCluster(of: 1) { nodes in
+            let stream = try await streamWithExpiredTombstone(on: nodes)
+            let start = StreamStart.offsets([0: 1])
+            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "note(_:)")
+            let refusal = StreamError.tombstonesExpired(after: 1, partition: 0)
+            await #expect(throws: refusal) { try await stream.consume(in: "g", from: start) { _ in throw Reached() } }
+            await #expect(throws: refusal) { try await stream.addConsumer("ledger", from: start, calling: callback) }
+
+            for start in [.earliest, start] {
+                await #expect(throws: Reached.self) {
+                    try await stream.consume(in: "g", from: start) { _ in throw Reached() }
+                }
+                try await stream.addConsumer("ledger", from: start, calling: callback)
+            }
+        }
+    }
+
+    /// Returns a stream with records at the offsets 1 and 3, whose tombstone at offset 2 is gone.
+    private func streamWithExpiredTombstone(on nodes: [Node]) async throws -> RecordStream<Int?> {
+        let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int?.self, retention: .compacted)
+        try await stream.append(0, key: "gone")
+        try await stream.append(1, key: "early")
+        try await stream.delete(key: "gone")
+        try await stream.append(3, key: "late")
+        try await stream.configure(["max.compaction.lag.ms": "1", "delete.retention.ms": "1"])
+        try await eventually { try await stream.all() == ["1 Optional(1)", "3 Optional(3)"] }
+        return stream
     }
 
     /// Returns the gaps and the offsets of the records that a reader gets, up to the record at an offset.

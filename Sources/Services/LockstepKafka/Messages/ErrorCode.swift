@@ -62,7 +62,7 @@ enum ErrorCode: Int {
             case .invalidName: .invalidTopic
             case .invalidPartitionCount: .invalidPartitions
             case .invalidRetention, .invalidSetting: .invalidConfig
-            case .offsetOutOfRange: .offsetOutOfRange
+            case .offsetOutOfRange, .tombstonesExpired: .offsetOutOfRange
             case .batchTooLarge: .messageTooLarge
             case .corruptBatch: .corruptMessage
             case .outOfOrder: .outOfOrderSequenceNumber

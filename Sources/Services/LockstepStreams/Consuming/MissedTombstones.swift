@@ -1,6 +1,6 @@
 /// Finds out whether the compaction has removed a tombstone that a reader needs.
 ///
-/// Only a reader without a committed position needs this, because ``TombstoneExpiry`` waits for all other readers.
+/// Only a reader without a committed position needs this, because ``TombstoneExpiry`` waits for committed positions.
 struct MissedTombstones {
     /// For each partition, the offset before which a removed tombstone needs no report. A partition has no entry until the reader may know one of its values.
     private var harmlessEnds: [Int: Int]

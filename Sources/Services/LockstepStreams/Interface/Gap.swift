@@ -4,9 +4,9 @@ public struct Gap: Codable, Sendable, Hashable {
     public enum Reason: String, Codable, Sendable {
         /// The retention or an operator has removed the records before they were read.
         case removed
-        /// The compaction has removed tombstones before they were read, so a copy of the partition may have deleted keys. Build that copy anew.
+        /// The compaction has removed tombstones that the reader has not read. The reader's copy of the partition may still contain deleted keys.
         ///
-        /// The tombstones lay between the records that follow, so ``Gap/offsets`` is empty, and begins at the reader's next offset.
+        /// No other record is missing, so ``Gap/offsets`` is the empty range at the reader's next offset.
         case tombstonesExpired
         /// The value is not of the reader's type. A reader of `[UInt8]` can read it.
         case undecodable

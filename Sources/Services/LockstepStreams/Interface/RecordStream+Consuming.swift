@@ -20,8 +20,8 @@ extension RecordStream {
     ///   - group: The name of the consumer group.
     ///   - start: The place at which the group begins in a partition in which it has no position.
     ///   - handle: Processes one event. A rebalance waits up to five minutes for it.
-    /// - Throws: The error of `handle`, `CancellationError`, the errors of ``records(from:partitions:)``, or
-    ///   ``StreamError/incompatibleMember``.
+    /// - Throws: The error of `handle`, `CancellationError`, the errors of ``records(from:partitions:)``,
+    ///   ``StreamError/tombstonesExpired(after:partition:)``, or ``StreamError/incompatibleMember``.
     public nonisolated(nonsending) func consume(
         in group: String, from start: StreamStart = .earliest,
         _ handle: nonisolated(nonsending) (StreamEvent<Value>) async throws -> Void
@@ -95,6 +95,7 @@ extension RecordStream {
                         let (membership, partitions) = try await consumer.join()
                         let committed = try await stablePositions(of: membership, in: partitions)
                         var offsets = try await resolve(start, in: partitions)
+                        try await checkHasTombstones(after: start, in: partitions.filter { committed[$0] == nil })
                         for (partition, outcome) in zip(
                             partitions, try await streams.offsets(of: partitions.map { topic[$0] }))
                         {

@@ -40,13 +40,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         async throws -> RecordID
     {
         let record = try RawRecord(key: key, value: ValueCoding.bytes(of: value), headers: headers)
-        guard let id else { return try await append(record, by: key, as: nil) }
-        // The record's bytes cannot be compared, because JSON has the members of sets and dictionaries in any order.
-        let digest = StateHasher.digest { writer in
-            try writer.write(key)
-            try writer.write(value)
-        }
-        return try await append(record, by: key ?? id.producer, as: (id, digest))
+        let write = id.map { (id: $0, digest: RecordDigest(of: record, value: value)) }
+        return try await append(record, by: key ?? id?.producer, as: write)
     }
 
     /// Appends a tombstone: a record without a value. The compaction then removes the key's records, and later the tombstone.
@@ -57,7 +52,7 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         try await append(RawRecord(key: key, value: nil), by: key, as: nil)
     }
 
-    private typealias IdentifiedWrite = (id: WriteID, digest: UInt64)
+    private typealias IdentifiedWrite = (id: WriteID, digest: RecordDigest)
 
     private func append(_ record: RawRecord, by key: String?, as write: IdentifiedWrite?) async throws -> RecordID {
         try await streams.router.retrying {
@@ -184,6 +179,17 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         return offsets
     }
 
+    /// Throws if a new consumer of some partitions would begin at a given offset, and a later tombstone is gone.
+    func checkHasTombstones(after start: StreamStart, in indices: [Int]) async throws {
+        guard case .offsets(let given) = start else { return }
+        let resumed = Array(given.filter { $0.value > 0 && indices.contains($0.key) })
+        let outcomes = try await streams.offsets(of: resumed.map { topic[$0.key] })
+        for ((index, offset), outcome) in zip(resumed, outcomes) {
+            guard let end = try outcome.get().cleaning?.endOfRemovedTombstones, offset < end else { continue }
+            throw StreamError.tombstonesExpired(after: offset, partition: index)
+        }
+    }
+
     // MARK: - Settings and consumers
 
     /// Replaces the retention, also for the records that are stored already. Any retention but ``Retention/compacted`` ends the compaction.
@@ -229,12 +235,17 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
     /// The consumer is part of the stream's state, and outlives the process that has added it. If the stream has a consumer of this name,
     /// that consumer keeps its positions. While the actor's group is not available, the records wait in the stream.
     ///
-    /// - Throws: The errors of ``records(from:partitions:)``, or ``StreamError/limitReached(_:limit:)``.
+    /// - Throws: The errors of ``records(from:partitions:)``, ``StreamError/tombstonesExpired(after:partition:)``, or
+    ///   ``StreamError/limitReached(_:limit:)``.
     public func addConsumer(
         _ consumer: String, from start: StreamStart = .earliest, calling callback: Callback<StreamDelivery>
     ) async throws {
-        try await streams.coordinator.addActor(
-            .init(stream: topic.number, name: consumer), to: name, callback, offsets: resolve(start, in: nil))
+        let key = ActorConsumer.Key(stream: topic.number, name: consumer)
+        let offsets = try await resolve(start, in: nil)
+        if try await streams.coordinator.actor(key) == nil {
+            try await checkHasTombstones(after: start, in: Array(offsets.keys))
+        }
+        try await streams.coordinator.addActor(key, to: name, callback, offsets: offsets)
     }
 
     /// Removes the consumer of ``addConsumer(_:from:calling:)`` with its positions, if there is one. Up to 256 further calls may arrive.

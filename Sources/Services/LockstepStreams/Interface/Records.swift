@@ -6,7 +6,7 @@ import Lockstep
 /// for try await event in try await orders.records(from: .earliest) {
 ///     switch event {
 ///     case .record(let record): print(record.id.offset, record.value)
-///     case .missed(let gap): print("Offsets \(gap.offsets) of partition \(gap.partition) are missing.")
+///     case .missed(let gap): print("Partition \(gap.partition) has a gap at \(gap.offsets): \(gap.reason)")
 ///     }
 /// }
 /// ```

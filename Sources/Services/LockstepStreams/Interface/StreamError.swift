@@ -14,6 +14,8 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case invalidRetention
     /// The partition has not reached this offset, or no longer keeps it.
     case offsetOutOfRange(Int)
+    /// A new consumer cannot begin at this offset, because the compaction has removed a later tombstone.
+    case tombstonesExpired(after: Int, partition: Int)
     /// The records of one call take more than 16 MiB in one partition, or more than the topic's `max.message.bytes`.
     case batchTooLarge(bytes: Int)
     /// A batch of a Kafka client is damaged, for the given reason.
@@ -24,7 +26,7 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
     case staleEpoch
     /// The producer has stored a later sequence number, and this one is not among its last five. The call has stored nothing.
     case sequencePassed(last: Int)
-    /// The producer has stored another key or value with this sequence number. The call has stored nothing.
+    /// The producer has stored another key or value with this sequence number in the same partition. The call has stored nothing.
     case sequenceReused(Int)
     /// The name of a consumer group is empty, or longer than 1,000 bytes.
     case invalidGroupName
@@ -82,6 +84,8 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .invalidRetention: "A limit of the retention is not positive. Leave it out to keep all records."
         case .offsetOutOfRange(let offset):
             "The partition does not have the offset \(offset). Read from its earliest or its latest offset."
+        case .tombstonesExpired(let offset, let partition):
+            "The compaction has removed tombstones after offset \(offset) of partition \(partition), so a consumer that began there would miss deletions. Begin at `.earliest`, and rebuild your copy."
         case .batchTooLarge(let bytes):
             "The batch has \(bytes) bytes, which is above the topic's max.message.bytes. Send fewer or smaller records."
         case .corruptBatch(let reason), .invalidRecord(let reason): "The batch was not stored, because \(reason)."

@@ -123,7 +123,7 @@ struct Maintenance {
                 let shard = try await streams.router.shard(home)
                 guard shard.group.isLedHere else { continue }
                 do {
-                    let end = try await expiry.end(
+                    let end = try await expiry.endOfExpiredTombstones(
                         in: topic[index].id, partition, lifetime: topic.settings.tombstoneLifetime,
                         at: shard.group.presentTime.milliseconds)
                     var cleaner = Cleaner(of: topic, index, partition, in: shard, removingTombstonesBefore: end)

@@ -4,7 +4,7 @@ import Lockstep
 ///
 /// A consumer that has read a key's value, and then misses the key's tombstone, would keep that value for ever.
 struct TombstoneExpiry {
-    /// The longest pause between two questions about one partition, in milliseconds. A paused consumer can hold many partitions for days.
+    /// The longest pause between two queries about one partition, in milliseconds. A stopped consumer can hold many partitions for days.
     private static let pauseMax = 60_000
 
     private let coordinator: StreamCoordinator.Handle
@@ -21,7 +21,9 @@ struct TombstoneExpiry {
     /// - Parameters:
     ///   - lifetime: The topic's `delete.retention.ms`.
     ///   - now: The time of the partition's shard, in milliseconds since 1970.
-    mutating func end(in id: PartitionID, _ partition: Partition, lifetime: Int, at now: Int) async throws -> Int? {
+    mutating func endOfExpiredTombstones(in id: PartitionID, _ partition: Partition, lifetime: Int, at now: Int)
+        async throws -> Int?
+    {
         guard let tombstones = partition.cleaning.tombstones, now - tombstones.time >= lifetime, pauseEnds[id] == nil
         else { return nil }
         guard try await coordinator.hasConsumer(before: tombstones.end, in: id) else { return tombstones.end }

@@ -22,7 +22,7 @@ package struct PartitionResult: Codable, Sendable {
     package var aborted: [AbortedTransaction] = []
     /// The size of the next batch, if a limit in bytes or in batches has left that batch behind.
     package var nextBatchBytes: Int?
-    /// The progress of the compaction at a fetch; nil if the partition has never been compacted.
+    /// The progress of the compaction, for a query of offsets, and for a fetch from a partition that has been compacted.
     var cleaning: Partition.Cleaning?
 
     package init() {}

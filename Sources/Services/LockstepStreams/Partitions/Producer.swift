@@ -29,7 +29,7 @@ struct Producer: Codable, Sendable {
         /// The offset of the first record.
         let offset: Int
         /// The ``Append/digest``; nil for a batch of a Kafka producer or of an earlier release.
-        var digest: UInt64?
+        var digest: RecordDigest?
     }
 
     /// The number of batches that are remembered. Kafka lets an idempotent producer have five unanswered requests.
@@ -74,7 +74,9 @@ struct Producer: Codable, Sendable {
     /// Notes the batch of a Swift producer, whose sequence numbers only have to rise. Returns the offset of a repeated batch.
     mutating func note(_ batch: Written, at time: Int) throws(StreamError) -> Int? {
         if let original = recent.first(where: { $0.sequence == batch.sequence }) {
-            if let digest = original.digest, digest != batch.digest { throw .sequenceReused(batch.sequence) }
+            if let first = original.digest, let second = batch.digest, !first.matches(second) {
+                throw .sequenceReused(batch.sequence)
+            }
             return original.offset
         }
         if let last = recent.last?.sequence, batch.sequence < last { throw .sequencePassed(last: last) }

@@ -208,7 +208,7 @@ distributed actor StreamShard: ClientAware {
     }
 
     /// Returns the offset at which a write of Swift was stored in each partition; −1 if the write is new there.
-    @Query distributed func find(_ write: WriteID, digest: UInt64, in targets: [PartitionTarget]) throws
+    @Query distributed func find(_ write: WriteID, digest: RecordDigest, in targets: [PartitionTarget]) throws
         -> [PartitionResult]
     {
         let batch = Producer.Written(sequence: write.sequence, count: 1, offset: 0, digest: digest)
@@ -283,6 +283,7 @@ distributed actor StreamShard: ClientAware {
     @Query distributed func offsets(of targets: [PartitionTarget], searching time: Int?) throws -> [PartitionResult] {
         try results(for: targets, count: targets.count) { place, partition, result in
             result.time = partition.latestTime
+            result.cleaning = partition.cleaning
             if let time { result.offset = logs.searchStart(for: time, in: targets[place].id, partition) }
         }
     }
