@@ -477,7 +477,7 @@ class ElasticStrategy(ParallelStrategy):
         options |= {f"hyperparameter {name}": each for name, each in self.lightning_module.hparams.items() if isinstance(each, int | float)}
         options["callbacks"] = [each.state_key for each in trainer.callbacks]
         counters = _Counters(trainer, self._job)
-        self._attributes = Attributes(self._job, self._objects_of_user, ignored=set(vars(LightningModule())))
+        self._attributes = Attributes(self._job, self.lightning_module, trainer.callbacks, ignored=vars(LightningModule()))
         replica = Replica(
             self._job,
             self.lightning_module,
@@ -490,12 +490,6 @@ class ElasticStrategy(ParallelStrategy):
         )
         replica.join()
         return replica
-
-    def _objects_of_user(self) -> dict[str, object]:
-        """Returns the modules and the user's own callbacks. The state of a metric belongs to one rank."""
-        modules = {name: each for name, each in self.lightning_module.named_modules(prefix="self") if not isinstance(each, Metric)}
-        callbacks = {f"callbacks[{place}]": each for place, each in enumerate(self._trainer.callbacks)}
-        return modules | {name: each for name, each in callbacks.items() if not type(each).__module__.startswith("lightning.")}
 
     def _begin_round(self) -> Any:
         """Returns this rank's next batch. The first round after a step of the optimizer begins the next step."""

@@ -24,6 +24,7 @@ from torch.utils.data import SequentialSampler
 from transformers.trainer_callback import ExportableState, ProgressCallback
 
 from .torch import _ranks
+from .torch._attributes import Attributes
 from .torch._gradients import Gradients
 from .torch._job import Job
 from .torch._replica import Replica
@@ -43,6 +44,8 @@ _OWN_OPTIONS = (
     *("output_dir", "logging_dir", "run_name", "resume_from_checkpoint", "local_rank", "disable_tqdm", "log_level", "report_to"),
     *("dataloader_num_workers", "dataloader_prefetch_factor", "_name_or_path", "architectures", "transformers_version"),
 )
+# The attributes that a model's configuration gets on the rank that saves the model.
+_SET_BY_SAVING = ("architectures", "dtype")
 # The entries that Trainer's own `log` adds.
 _ADDED_BY_LOG = ("epoch", "step", "num_input_tokens_seen", "train_runtime", "train_tokens_per_second")
 
@@ -230,6 +233,7 @@ class Trainer(transformers.Trainer):
             counters=_Counters(self),
             options=compared | self._sampler._description(),
             seek=lambda seconds: self._sampler._seek(*self._next_round, seconds),
+            attributes=Attributes(self._job, self.model, self.callback_handler.callbacks, ignored=_SET_BY_SAVING),
         )
         self._replica.join()
 

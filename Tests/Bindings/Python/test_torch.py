@@ -180,6 +180,28 @@ def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leave
     assert [each.stdout.read() for each in ranks] == ["differs\n", "(1, 2)\n", "(1, 2)\n"]
 
 
+def test_a_rank_that_enlarges_a_job_takes_the_changed_attributes_and_keeps_its_own_setup(processes, name):
+    source = """
+        import sys, time, torch, torch.distributed as dist, lockstep.torch
+        dist.init_process_group("lockstep", init_method=sys.argv[1], rank=(rank := int(sys.argv[2])), world_size=rank + 1)
+        network = torch.nn.Linear(2, 1)
+        network.rank = rank
+        network.phase = "warm-up"
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        while len(model.contributors) < 2:
+            if model.begin_step() == 0:
+                network.phase = "main"
+                print("has begun")
+            model(torch.ones(2)).sum().backward()
+            time.sleep(0.05)
+        print(network.rank, network.phase)
+        """
+    first = processes.python(source, f"lockstep://{name}", 0)
+    assert first.stdout.readline() == "has begun\n"
+    second = processes.python(source, f"lockstep://{name}", 1)
+    assert [each.stdout.read() for each in (first, second)] == ["0 main\n", "1 main\n"]
+
+
 def test_each_option_gives_the_results_of_ddp_over_gloo(processes, tmp_path):
     source = """
         class Network(torch.nn.Module):

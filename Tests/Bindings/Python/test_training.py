@@ -34,7 +34,9 @@ def write(source):
 
 def common_report(capfd):
     """Returns the report of three ranks that have each died once, and have ended with the same bits."""
-    assert sorted(re.findall(r"Rank (\d) (\w+) .*starts again", capfd.readouterr().err)) == [(rank, "was") for rank in "012"]
+    output = capfd.readouterr().err
+    assert sorted(re.findall(r"Rank (\d) (\w+) .*starts again", output)) == [(rank, "was") for rank in "012"]
+    assert "was restarted without" not in output
     first, *others = (torch.load(f"rank-{rank}.pt") for rank in range(3))
     torch.testing.assert_close(others, [first, first], rtol=0, atol=0)
     return first
@@ -81,6 +83,13 @@ def test_lightning_gives_a_restarted_rank_the_plain_attributes_and_names_those_t
     assert re.findall(r"Warning: Rank (.) was restarted without the present values of (.*), which", capfd.readouterr().err) == [
         (rank, '"self.by_lambda", "self.last_loss"') for rank in "01"
     ]
+
+
+@pytest.mark.parametrize("setup", ["trainer", "loop"])
+def test_trainer_and_a_loop_give_a_restarted_rank_the_plain_attributes(run, setup):
+    for fate in ("calm", "kill"):
+        assert run("with_annealing.py", setup, fate, ranks=2) == 0
+    torch.testing.assert_close(*([torch.load(f"{fate}-{rank}.pt") for rank in range(2)] for fate in ("kill", "calm")))
 
 
 def test_lightning_names_the_training_metrics_that_lack_batches(run, capfd):

@@ -16,6 +16,7 @@ from torch.nn.parallel import DistributedDataParallel
 from ..launching import progress
 from ..teams import Team
 from . import _ranks
+from ._attributes import Attributes
 from ._backend import Backend
 from ._gradients import Gradients
 from ._job import Job
@@ -109,6 +110,7 @@ class ElasticDDP(DistributedDataParallel):
             counters=self._counters,
             options=compared | (sampler._description() if sampler else {}),
             seek=lambda seconds: not sampler or sampler._seek(*divmod(self._counters.next_step, len(sampler)), seconds),
+            attributes=Attributes(job, module),
             shared=[each for each in shared if not isinstance(each, torch.optim.Optimizer)],
             minimum_size=minimum_size,
             # As in DDP, only the older of the two options also keeps a rank's buffers at the start.

@@ -55,9 +55,9 @@ class Replica:
         counters: Stateful,
         options: dict[str, Any],
         seek: Callable[[float], bool],
+        attributes: Attributes,
         prepare: Callable[[Any], None] = lambda _: None,
         shared: Sequence[Stateful] = (),
-        attributes: Attributes | None = None,
         minimum_size: int = 1,
         keeps_own_buffers: bool = False,
     ) -> None:
@@ -67,9 +67,9 @@ class Replica:
             counters: The position in the training, which a rank takes from the others and which is not compared.
             options: The values that must be equal on all ranks, by their names in an error.
             seek: Moves the data to the position of the counters. Returns False if some seconds were not enough.
+            attributes: The plain attributes, which a newcomer takes from the others at its first step.
             prepare: Gets the state of the counters, before this rank loads any state.
             shared: Further objects, which a newcomer takes from the others and which are compared.
-            attributes: The plain attributes, which a newcomer takes from the others at its first step.
         """
         if any(hasattr(each, "device_mesh") for each in module.parameters()) or any(hasattr(each, "process_group") for each in optimizers):
             raise ValueError("The model or its optimizer is sharded, so a dead rank's part would be lost. Use the plain backend instead.")
@@ -137,7 +137,8 @@ class Replica:
             self._report_missing()
             assert self._job.live_team
             self._live = set(ranks_of(self._job.live_team.participants))
-            has_newcomers = self._has_joined_in_step or self._admit()
+            is_newcomer = self._has_joined_in_step
+            has_newcomers = is_newcomer or self._admit()
             self._live.update(ranks_of(self._job.live_team.participants))
             self._has_joined_in_step = False
             rates = [group.get("lr") for each in self._optimizers for group in each.param_groups]
@@ -152,8 +153,7 @@ class Replica:
             # The shared objects may be large, so they are compared at the steps 1, 2, 4, 8 and so on.
             if has_newcomers or self._steps_begun.bit_count() == 1:
                 self._compare_shared(f"at step {step}")
-                if self._attributes:
-                    self._attributes.share()
+                self._attributes.share(is_newcomer=is_newcomer)
 
     @contextlib.contextmanager
     def _leaving_on_error(self) -> Iterator[None]:
