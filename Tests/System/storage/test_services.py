@@ -193,6 +193,16 @@ def set_small_keys(call, megabyte):
     return call("MSET", *(word for number in range(500) for word in (f"{megabyte}:{number}", os.urandom(2000))))
 
 
+def test_a_small_shard_keeps_little_of_its_log():
+    with DiskStore() as store:
+        call = store.connect(0)
+        for _ in range(30):
+            store.write_keys([0] * 5)
+            assert call("SAVE") == "OK"
+        assert file_bytes(store.path(0), "segment-*", "archive-*") < 75 * MB
+        store.check_keys(1, node=0)
+
+
 def test_few_large_values_free_their_space_among_many_small_values():
     with DiskStore() as store:
         call = store.connect(0)

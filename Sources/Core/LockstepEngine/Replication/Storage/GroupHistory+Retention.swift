@@ -32,7 +32,7 @@ extension NodeLog {
 extension GroupHistory {
     /// The snapshots that only a recovery window keeps.  The log of a busy group then reaches a quarter beyond the window.
     private static let snapshotsPerWindow: Int64 = 4
-    /// The least log that a group with stored maps keeps for members that return.
+    /// The least log that a group with large stored maps keeps for members that return.
     private static let keptLogBytesMin = 256 << 20
 
     /// Returns the oldest snapshot that a retention keeps; nil if there is no snapshot.
@@ -86,7 +86,9 @@ extension GroupHistory {
         switch retention {
         case .snapshots(...1): removeAll(before: oldest, keepingLogBytes: heldBytes)
         case .snapshots:
-            removeAll(before: oldest, keepingLogBytes: max(Self.keptLogBytesMin, last.bytes / 10, heldBytes))
+            // A member that has missed more bytes than the kept history has gets that history instead, so a longer log would never be sent.
+            let usefulBytes = min(max(Self.keptLogBytesMin, last.bytes / 10), bytes(from: oldest))
+            removeAll(before: oldest, keepingLogBytes: max(usefulBytes, heldBytes))
         case .bytes, .age, .everything:
             removeAll(before: oldest, keepingLogBytes: heldBytes)
             thinOutSnapshots(for: window)
