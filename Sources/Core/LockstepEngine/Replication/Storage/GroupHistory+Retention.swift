@@ -86,7 +86,7 @@ extension GroupHistory {
         switch retention {
         case .snapshots(...1): removeAll(before: oldest, keepingLogBytes: heldBytes)
         case .snapshots:
-            // A member that has missed more bytes than the kept history has gets that history instead, so a longer log would never be sent.
+            // A log that is longer than the snapshots and their entries together would spare a returning member no bytes.
             let usefulBytes = min(max(Self.keptLogBytesMin, last.bytes / 10), bytes(from: oldest))
             removeAll(before: oldest, keepingLogBytes: max(usefulBytes, heldBytes))
         case .bytes, .age, .everything:
