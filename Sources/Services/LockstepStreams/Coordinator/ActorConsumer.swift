@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepCollections
 
 /// An actor to which the coordinator passes the records of a stream.
 @Wire
@@ -19,4 +20,11 @@ struct ActorConsumer: Codable, Sendable {
     var stamp: Int
     /// The number of calls that are in the outbox. The next calls are made when all these calls have run.
     var inFlight = 0
+}
+
+extension ReplicatedSortedMap<ActorConsumer.Key, ActorConsumer> {
+    /// Returns the actors that consume a stream.
+    func consumers(of stream: Int) -> Slice<Self> {
+        self[ActorConsumer.Key(stream: stream, name: "")..<ActorConsumer.Key(stream: stream + 1, name: "")]
+    }
 }

@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepCollections
 
 /// The offset of the next record that a consumer group reads, with a note of the consumer.
 @Wire
@@ -37,6 +38,17 @@ struct PositionKey: Codable, Sendable, Hashable, Comparable {
 
     static func < (one: Self, other: Self) -> Bool {
         (one.stream, one.group, one.partition) < (other.stream, other.group, other.partition)
+    }
+}
+
+extension ReplicatedSortedMap<PositionKey, Position> {
+    /// Returns the names of the groups with a position in a stream. Each step takes one search, however many positions a group has.
+    func groups(in stream: Int) -> some Sequence<String> {
+        sequence(state: PositionKey.first(in: stream)) { start -> String? in
+            guard let key = self[start...].first?.key, key.stream == stream else { return nil }
+            start = PositionKey.all(of: key.group, in: stream).upperBound
+            return key.group
+        }
     }
 }
 

@@ -133,7 +133,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     distributed func delete(_ name: String) throws -> Topic {
         guard let topic = topics[name] else { throw StreamError.noSuchStream(name) }
         try checkingLimits { after(.zero).discard(topic[0]) }
-        for (key, _) in actors where key.stream == topic.number { actors[key] = nil }
+        for (key, _) in actors.consumers(of: topic.number) { actors[key] = nil }
         topics[name] = nil
         partitionCount -= topic.homes.count
         revision = nextStamp()
@@ -399,13 +399,8 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
         // A Kafka client can commit a negative number, which counts as no position.
         func isBefore(_ position: Int?) -> Bool { position.map { $0 >= 0 && $0 < offset } == true }
 
-        var next = positions[PositionKey.first(in: id.stream)...].first?.key
-        while let key = next, key.stream == id.stream {
-            if isBefore(positions[PositionKey(id, key.group)]?.offset) { return true }
-            next = positions[PositionKey.all(of: key.group, in: id.stream).upperBound...].first?.key
-        }
-        return actors[ActorConsumer.Key(stream: id.stream, name: "")...].prefix { $0.key.stream == id.stream }
-            .contains { isBefore($0.value.offsets[id.index]) }
+        return positions.groups(in: id.stream).contains { isBefore(positions[PositionKey(id, $0)]?.offset) }
+            || actors.consumers(of: id.stream).contains { isBefore($0.value.offsets[id.index]) }
     }
 
     private func pendingPartitions(of group: String) -> [PartitionName] {

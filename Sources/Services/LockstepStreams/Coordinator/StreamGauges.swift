@@ -24,20 +24,16 @@ struct StreamGauges {
             streamTable.add(
                 [name], values: [Double(states.count), sum { $0.end - $0.start }, sum(\.byteCount), sum(\.end)])
 
-            // Each round takes the positions of one group, and goes on with the first position of the next group.
-            var next = positions[PositionKey.first(in: topic.number)...].first?.key
-            while let key = next, key.stream == topic.number, budget > 0 {
-                let committed = positions[PositionKey.all(of: key.group, in: topic.number)]
+            for group in positions.groups(in: topic.number) {
+                guard budget > 0 else { break }
+                let committed = positions[PositionKey.all(of: group, in: topic.number)]
                 let offsets = Dictionary(committed.map { ($0.key.partition, $0.value.offset) }) { $1 }
                 groupTable.add(
-                    [key.group, name],
-                    values: [Double(groups[key.group]?.members.count ?? 0), Self.lag(at: offsets, in: states)])
-                next = positions[committed.endIndex...].first?.key
+                    [group, name],
+                    values: [Double(groups[group]?.members.count ?? 0), Self.lag(at: offsets, in: states)])
                 budget -= states.count
             }
-            for (key, actor) in actors[ActorConsumer.Key(stream: topic.number, name: "")...].prefix(while: {
-                $0.key.stream == topic.number
-            }) {
+            for (key, actor) in actors.consumers(of: topic.number) {
                 groupTable.add(
                     ["actor \(key.name)", name],
                     values: [1, Self.lag(at: actor.offsets, in: states) + Double(actor.inFlight)])
