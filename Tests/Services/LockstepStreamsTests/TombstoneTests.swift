@@ -110,6 +110,41 @@ struct TombstoneTests {
         }
     }
 
+    // A pass of the compaction can remove a tombstone between the check of a new consumer and its first fetch. The next two tests
+    // begin after that removal, so they give the consumer its position without the check.
+
+    @Test("A group gets a gap if a tombstone has expired while the group started", arguments: [true, false])
+    func groupDuringCompaction(usesTransactions: Bool) async throws {
+        struct First: Error, Equatable { let event: String }
+        try await withCluster(of: 1) { nodes in
+            let stream = try await streamWithExpiredTombstone(on: nodes)
+            _ = try await stream.streams.commit(
+                [(stream.topic[0], 1, "")], as: .init(group: "g", member: "", generation: -1))
+            let start = StreamStart.offsets([0: 1])
+            await #expect(throws: First(event: "1..<1 tombstonesExpired")) {
+                if usesTransactions {
+                    try await stream.transform(in: "g", from: start) { event, _ in throw First(event: event.text) }
+                } else {
+                    try await stream.consume(in: "g", from: start) { event in throw First(event: event.text) }
+                }
+            }
+        }
+    }
+
+    @Test("An actor gets a gap if a tombstone has expired while the actor was added")
+    func actorDuringCompaction() async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await streamWithExpiredTombstone(on: nodes)
+            let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
+            let callback = try Callback<StreamDelivery>(Ledger.self, in: "ledger", method: "note(_:)")
+            try await stream.streams.coordinator.addActor(
+                .init(stream: stream.topic.number, name: "ledger"), to: "a", callback, offsets: [0: 1],
+                givenOffsets: [0: 1])
+            let events = try await ledger.group.wait(timeout: .seconds(60)) { $0.all(after: 3) }
+            #expect(events == [0: ["1..<1 tombstonesExpired", "1 1", "3 3"]])
+        }
+    }
+
     /// Returns a stream with records at the offsets 1 and 3, whose tombstone at offset 2 is gone.
     private func streamWithExpiredTombstone(on nodes: [Node]) async throws -> RecordStream<Int?> {
         let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int?.self, retention: .compacted)

@@ -1,9 +1,12 @@
 /// Finds out whether the compaction has removed a tombstone that a reader needs.
 ///
-/// Only a reader without a committed position needs this, because ``TombstoneExpiry`` waits for committed positions.
+/// ``TombstoneExpiry`` waits for committed positions, so two kinds of reader need this check: a reader without a position, and a consumer
+/// that resumes at given offsets. A pass of the compaction may have begun before that consumer had a position.
 struct MissedTombstones {
     /// For each partition, the offset before which a removed tombstone needs no report. A partition has no entry until the reader may know one of its values.
     private var harmlessEnds: [Int: Int]
+
+    init(resumingAt offsets: [Int: Int]) { harmlessEnds = offsets.filter { $0.value > 0 } }
 
     /// - Parameter offsets: The offsets at which `start` lets the reader begin.
     init(from start: StreamStart, at offsets: [Int: Int]) {
@@ -11,7 +14,7 @@ struct MissedTombstones {
             switch start {
             case .earliest, .time: [:]
             case .latest: offsets
-            case .offsets(let given): given.filter { $0.value > 0 }
+            case .offsets(let given): Self(resumingAt: given).harmlessEnds
             }
     }
 

@@ -29,7 +29,7 @@ struct StreamReader {
     private var decodedEnd = 0
     /// True if the shards may have records that the changes will not bring.
     private var isBehind = true
-    /// The detector of missed tombstones; nil for a reader with a committed position.
+    /// The detector of missed tombstones; nil if the compaction has always waited for this reader.
     private var missedTombstones: MissedTombstones?
 
     init(

@@ -20,6 +20,8 @@ struct ActorConsumer: Codable, Sendable {
     var stamp: Int
     /// The number of calls that are in the outbox. The next calls are made when all these calls have run.
     var inFlight = 0
+    /// The ``StreamStart/givenOffsets`` with which the actor was added.
+    var givenOffsets: [Int: Int]?
 }
 
 extension ReplicatedSortedMap<ActorConsumer.Key, ActorConsumer> {

@@ -567,13 +567,15 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     /// Adds an actor that begins at some offsets. An actor of that name keeps its offsets, and gets the new callback.
     distributed func addActor(
-        _ key: ActorConsumer.Key, to topic: String, _ callback: Callback<StreamDelivery>, offsets: [Int: Int]
+        _ key: ActorConsumer.Key, to topic: String, _ callback: Callback<StreamDelivery>, offsets: [Int: Int],
+        givenOffsets: [Int: Int]? = nil
     ) throws {
         guard topics[topic]?.number == key.stream else { throw StreamError.noSuchStream(topic) }
         guard actors.count < LogLimits.actorsMax || actors[key] != nil else {
             throw StreamError.limitReached("actors as consumers", limit: LogLimits.actorsMax)
         }
-        let new = ActorConsumer(topic: topic, callback: callback, offsets: offsets, stamp: nextStamp())
+        let new = ActorConsumer(
+            topic: topic, callback: callback, offsets: offsets, stamp: nextStamp(), givenOffsets: givenOffsets)
         actors[key, default: new].callback = callback
     }
 

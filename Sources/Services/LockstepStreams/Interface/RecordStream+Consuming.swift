@@ -62,7 +62,7 @@ extension RecordStream {
         try await participate(in: group, from: start) { reader, progress in
             let before = reader.offsets
             var next = reader.take()
-            guard reader.offsets != before else { return }
+            guard next != nil || reader.offsets != before else { return }
             do {
                 try await streams.withTransaction(timeout: timeout) { transaction in
                     let deadline = ContinuousClock.now + timeout / 10
@@ -107,7 +107,7 @@ extension RecordStream {
                                 offsets[partition] = position
                             }
                         }
-                        try await read(from: offsets, as: membership, step)
+                        try await read(from: offsets, after: start, as: membership, step)
                     } catch StreamError.rebalancing, StreamError.staleGeneration, StreamError.unknownMember {
                         // The member joins again.
                     }
@@ -134,11 +134,13 @@ extension RecordStream {
     }
 
     /// Handles events until the member has to join again.
-    private nonisolated(nonsending) func read(from offsets: [Int: Int], as membership: Streams.Membership, _ step: Step)
-        async throws
-    {
+    private nonisolated(nonsending) func read(
+        from offsets: [Int: Int], after start: StreamStart, as membership: Streams.Membership, _ step: Step
+    ) async throws {
         let progress = ConsumerProgress(membership, of: topic, in: streams, offsets: offsets)
-        var reader = StreamReader(of: topic, in: streams, from: offsets, takesNewPartitions: false)
+        var reader = StreamReader(
+            of: topic, in: streams, from: offsets, takesNewPartitions: false,
+            reporting: start.givenOffsets.map(MissedTombstones.init(resumingAt:)))
         var failure: (any Error)?
         guard try await progress.report() else { return }
         let heartbeats = Task { await progress.reportRegularly() }

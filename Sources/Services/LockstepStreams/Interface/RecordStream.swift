@@ -181,7 +181,7 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
 
     /// Throws if a new consumer of some partitions would begin at a given offset, and a later tombstone is gone.
     func checkHasTombstones(after start: StreamStart, in indices: [Int]) async throws {
-        guard case .offsets(let given) = start else { return }
+        guard let given = start.givenOffsets else { return }
         let resumed = Array(given.filter { $0.value > 0 && indices.contains($0.key) })
         let outcomes = try await streams.offsets(of: resumed.map { topic[$0.key] })
         for ((index, offset), outcome) in zip(resumed, outcomes) {
@@ -245,7 +245,8 @@ public struct RecordStream<Value: Codable & Sendable>: Sendable {
         if try await streams.coordinator.actor(key) == nil {
             try await checkHasTombstones(after: start, in: Array(offsets.keys))
         }
-        try await streams.coordinator.addActor(key, to: name, callback, offsets: offsets)
+        try await streams.coordinator.addActor(
+            key, to: name, callback, offsets: offsets, givenOffsets: start.givenOffsets)
     }
 
     /// Removes the consumer of ``addConsumer(_:from:calling:)`` with its positions, if there is one. Up to 256 further calls may arrive.

@@ -10,4 +10,7 @@ public enum StreamStart: Sendable {
     case time(Timestamp)
     /// An offset for each partition, by the partition's index. The other partitions begin at their oldest record.
     case offsets([Int: Int])
+
+    /// The offsets at which a reader resumes an earlier reading; nil for the other kinds of start.
+    var givenOffsets: [Int: Int]? { if case .offsets(let given) = self { given } else { nil } }
 }

@@ -15,7 +15,8 @@ struct ActorFeeder {
         let callsMax = min(
             LogLimits.callsPerActorMax, LogLimits.actorCallsMax / max(1, try await coordinator.actorKeys().count))
         var reader = StreamReader(
-            of: try await streams.topic(consumer.topic), in: streams, from: consumer.offsets, takesNewPartitions: true)
+            of: try await streams.topic(consumer.topic), in: streams, from: consumer.offsets, takesNewPartitions: true,
+            reporting: consumer.givenOffsets.map(MissedTombstones.init(resumingAt:)))
         var stamp = consumer.stamp
         var delivered = consumer.offsets
         while true {
@@ -27,7 +28,7 @@ struct ActorFeeder {
                 try await backoff.wait(for: "an actor")
             }
             let deliveries = reader.take(count: callsMax, bytes: LogLimits.bytesPerActorMax)
-            guard reader.offsets != delivered else { continue }
+            guard !deliveries.isEmpty || reader.offsets != delivered else { continue }
             delivered = reader.offsets
             stamp = try await coordinator.deliver(deliveries, to: key, after: stamp, upTo: delivered)
         }
