@@ -85,11 +85,9 @@ let macroLinkerSettings: [LinkerSetting] =
 
 extension Target.Dependency {
     static let argumentParser = product(name: "ArgumentParser", package: "swift-argument-parser")
-    static let asn1 = product(name: "SwiftASN1", package: "swift-asn1")
     static let configuration = product(
         name: "Configuration", package: "swift-configuration", condition: .when(traits: ["SwiftConfiguration"]))
     static let coreMetrics = product(name: "CoreMetrics", package: "swift-metrics")
-    static let crypto = product(name: "Crypto", package: "swift-crypto")
     static let deque = product(name: "DequeModule", package: "swift-collections")
     static let heap = product(name: "HeapModule", package: "swift-collections")
     static let instrumentation = product(name: "Instrumentation", package: "swift-distributed-tracing")
@@ -103,7 +101,6 @@ extension Target.Dependency {
     static let nioSSL = product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
     static let nioTLS = product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"]))
     static let serviceLifecycle = product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
-    static let x509 = product(name: "X509", package: "swift-certificates")
 }
 
 // MARK: - Kinds of targets
@@ -178,11 +175,8 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
-        .package(url: "https://github.com/apple/swift-asn1.git", from: "1.3.0"),
-        .package(url: "https://github.com/apple/swift-certificates.git", from: "1.10.0"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-configuration.git", from: "1.0.0", traits: []),
-        .package(url: "https://github.com/apple/swift-crypto.git", "3.12.3"..<"5.0.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.5.0"),
@@ -199,7 +193,9 @@ let package = Package(
         .c("Core/CLockstep"),
         .swift("Core/LockstepFabric", ["CLockstep"], isSimulated: true),
         .swift("Core/LockstepProtocol", ["LockstepFabric", .deque], isSimulated: true),
-        .swift("Core/LockstepLog", ["CLockstep"], isSimulated: true),
+        .systemLibrary(name: "CLibcrypto", path: "Sources/Core/CLibcrypto", providers: [.apt(["libssl-dev"])]),
+        .swift("Core/LockstepCrypto", ["CLibcrypto"]),
+        .swift("Core/LockstepLog", ["CLockstep", "LockstepCrypto"], isSimulated: true),
         .macro(
             name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
             swiftSettings: plainSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
@@ -218,7 +214,7 @@ let package = Package(
             ], isSimulated: true),
         .swift(
             "Core/LockstepControl",
-            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", .crypto, .deque, .logging],
+            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", "LockstepCrypto", .deque, .logging],
             isSimulated: true),
         .swift(
             "Core/LockstepNetwork",
@@ -228,7 +224,7 @@ let package = Package(
             [
                 "CLockstep", "LockstepCollections", "LockstepControl", "LockstepEngine", "LockstepFabric",
                 "LockstepLog", "LockstepNetwork",
-                "LockstepProtocol", .crypto, .deque, .logging,
+                "LockstepProtocol", .deque, .logging,
             ], isSimulated: true),
 
         // Libraries: what programs build from replicated actors.
@@ -236,7 +232,7 @@ let package = Package(
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift(
-            "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", .crypto, .logging, .nioCore, .nioPosix],
+            "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", "LockstepCrypto", .logging, .nioCore, .nioPosix],
             isSimulated: true),
         .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
         .swift(
@@ -260,7 +256,7 @@ let package = Package(
             name: "CCodecs", path: "Sources/Services/CCodecs",
             providers: [.apt(["liblz4-dev", "libsnappy-dev", "libzstd-dev", "zlib1g-dev"])]),
         .swift(
-            "Services/LockstepStore", ["CLockstepLua", "CLZF", "LockstepShards", .crypto],
+            "Services/LockstepStore", ["CLockstepLua", "CLZF", "LockstepShards", "LockstepCrypto"],
             resources: ["prelude", "script", "library"].map { .embedInCode("Scripts/\($0).lua") }),
         .swift(
             "Services/LockstepStreams",
@@ -291,7 +287,7 @@ let package = Package(
         .swift(
             "Operations/LockstepSettings",
             ["Lockstep", "LockstepFabric", "LockstepMirror", "LockstepMonitoring", .configuration]),
-        .swift("Operations/LockstepCertificates", ["LockstepCluster", "LockstepFabric", .asn1, .crypto, .x509]),
+        .swift("Operations/LockstepCertificates", ["LockstepCluster", "LockstepFabric", "CLibcrypto", "LockstepCrypto"]),
         .swift(
             "Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", "LockstepNetwork", .deque, .logging]),
         .swift(

@@ -1,6 +1,6 @@
-import Crypto
 import FoundationEssentials
 import Lockstep
+import LockstepCrypto
 
 /// The public Ed25519 key of a party or a client (RFC 8032). Its text, and its `Codable` form, is 64 hexadecimal digits.
 public struct PublicKey: Sendable, Hashable, Comparable, Codable, LosslessStringConvertible {
@@ -10,7 +10,7 @@ public struct PublicKey: Sendable, Hashable, Comparable, Codable, LosslessString
 
     /// Reads a key's text; nil if it is not 64 hexadecimal digits.
     public init?(_ text: String) {
-        guard let bytes = [UInt8](hexadecimal: text), bytes.count == 32 else { return nil }
+        guard let bytes = [UInt8](hexadecimal: text), bytes.count == Ed25519Key.byteCount else { return nil }
         self.bytes = bytes
     }
 
@@ -43,32 +43,29 @@ public struct PublicKey: Sendable, Hashable, Comparable, Codable, LosslessString
 public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
     /// The key by which others check this key's signatures.
     public let publicKey: PublicKey
-    fileprivate let key: Curve25519.Signing.PrivateKey
+    fileprivate let key: Ed25519Key
 
     /// Creates a new random key.
-    public init() { self.init(Curve25519.Signing.PrivateKey()) }
+    public init() { self.init(Ed25519Key()) }
 
     /// Reads a key from its ``secret``.
     ///
     /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the text is malformed.
     public init(secret: String) throws(ByzantineError) {
-        // The library's only objection is a wrong length, which the error below explains.
-        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }),
-            let key = try? Curve25519.Signing.PrivateKey(rawRepresentation: seed)
-        else {
+        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }), seed.count == Ed25519Key.byteCount else {
             throw ByzantineError(
                 .invalidConfiguration, "A private key must be 64 hexadecimal digits. Use the `secret` of a key.")
         }
-        self.init(key)
+        self.init(Ed25519Key(seed: seed))
     }
 
-    private init(_ key: Curve25519.Signing.PrivateKey) {
+    private init(_ key: Ed25519Key) {
         self.key = key
-        publicKey = PublicKey(bytes: Array(key.publicKey.rawRepresentation))
+        publicKey = PublicKey(bytes: key.publicKey)
     }
 
     /// The key as 64 hexadecimal digits. Keep the text in a file that only its owner can read.
-    public var secret: String { Array(key.rawRepresentation).hexadecimal }
+    public var secret: String { key.seed.hexadecimal }
 
     /// A text that names the public key.
     public var description: String { "the private key of \(publicKey)" }
@@ -80,31 +77,22 @@ public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
 /// A SHA-256 hash.
 package typealias Digest = [UInt8]
 
-/// Hashes and signatures, from swift-crypto. The simulator has quicker signatures.
+/// Hashes and signatures, from libcrypto. The simulator has quicker signatures.
 package struct Cryptography: Sendable {
     package typealias Sign = @Sendable (_ text: [UInt8]) -> [UInt8]
     package typealias Verify = @Sendable (_ signature: [UInt8], _ text: [UInt8], _ key: [UInt8]) -> Bool
 
     /// Hashes a header and a body. The header must tell the purpose of the hash, and its own length.
     package static func hash(_ header: [UInt8], _ body: [UInt8]) -> Digest {
-        var hash = SHA256()
-        header.withUnsafeBytes { hash.update(bufferPointer: $0) }
-        body.withUnsafeBytes { hash.update(bufferPointer: $0) }
-        return hash.finalize().withUnsafeBytes { Digest($0) }
+        body.withUnsafeBytes { HashFunction.sha256.hash(header, followedBy: $0) }
     }
 
     package static let verify: Verify = { signature, text, key in
-        // The key may come from a liar. A key of a wrong length has signed nothing.
-        guard let key = try? Curve25519.Signing.PublicKey(rawRepresentation: key) else { return false }
-        return key.isValidSignature(signature, for: text)
+        Ed25519Key.isValid(signature, of: text, publicKey: key)
     }
 
     package static func signing(with privateKey: PrivateKey) -> Sign {
-        { text in
-            // If signing fails, the signature is invalid, and the protocol repairs the message like a lost one.
-            guard let signature = try? privateKey.key.signature(for: text) else { return [] }
-            return Array(signature)
-        }
+        { text in privateKey.key.sign(text) }
     }
 }
 

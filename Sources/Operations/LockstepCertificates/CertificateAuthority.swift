@@ -1,35 +1,22 @@
-import Crypto
-import FoundationEssentials
 import LockstepCluster
-import SwiftASN1
-import X509
 
 /// Signs the certificates of a cluster's nodes. Times are in seconds since 1970.
 package struct CertificateAuthority: Sendable {
     static let commonName = "Lockstep authority"
 
     private let certificate: Certificate
-    /// The text of `authority.pem`, which nodes trust. After ``certificate`` it may have a root, or a former authority.
+    /// The text of `authority.pem`, which nodes trust. After ``certificate`` it may have a root, or a previous authority.
     private let trustedText: String
-    private let key: Certificate.PrivateKey
+    private let key: PrivateKey
 
     /// Creates an authority with a new key.
     package init(of cluster: String, valid: Range<Int>) throws(CertificateProblem) {
-        let key = Self.makeKey()
-        self.key = key
+        key = PrivateKey()
+        let request = Certificate.Request(
+            role: .authority, organization: cluster, commonName: Self.commonName, key: key, valid: valid)
         do {
-            let name = try Self.distinguishedName(Self.commonName, in: cluster)
-            let extensions = try Certificate.Extensions {
-                // The authority signs nodes, and no further authorities.
-                Critical(BasicConstraints.isCertificateAuthority(maxPathLength: 0))
-                Critical(KeyUsage(keyCertSign: true, cRLSign: true))
-                SubjectKeyIdentifier(hash: key.publicKey)
-            }
-            certificate = try Certificate(
-                version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: key.publicKey,
-                notValidBefore: Date(seconds: valid.lowerBound), notValidAfter: Date(seconds: valid.upperBound),
-                issuer: name, subject: name, extensions: extensions, issuerPrivateKey: key)
-            trustedText = try certificate.serializeAsPEM().pemString + "\n"
+            certificate = try Certificate(request, signedBy: key)
+            trustedText = certificate.pem
         } catch {
             throw CertificateProblem("No authority can be made for \"\(cluster)\": \(error).")
         }
@@ -57,7 +44,7 @@ package struct CertificateAuthority: Sendable {
         certificate = try certificateFile.readCertificate()
         trustedText = try certificateFile.read()
         key = try keyFile.readKey()
-        guard key.publicKey == certificate.publicKey else {
+        guard certificate.belongs(to: key) else {
             throw CertificateProblem("\(keyFile.path) is not the key of \(certificateFile.path).")
         }
     }
@@ -65,7 +52,7 @@ package struct CertificateAuthority: Sendable {
     /// Writes the certificate and the key, if there are none yet.
     package func write(to folder: String) throws(CertificateProblem) {
         try CredentialFile.makeFolder(folder)
-        try Self.keyFile(in: folder).write(key)
+        try Self.keyFile(in: folder).write(key.pem, isSecret: true)
         try Self.certificateFile(in: folder).write(trustedText)
     }
 
@@ -88,11 +75,11 @@ package struct CertificateAuthority: Sendable {
                 another certificate, say --renew.
                 """)
         }
-        let key = Self.makeKey()
-        let certificate = try sign(key.publicKey, of: node, valid: valid, isClient: isClient)
+        let key = PrivateKey()
+        let certificate = try sign(key, of: node, valid: valid, isClient: isClient)
         try CredentialFile.makeFolder(folder)
-        try CredentialFile(files.key).write(key)
-        try CredentialFile(files.certificate).write(certificate)
+        try CredentialFile(files.key).write(key.pem, isSecret: true)
+        try CredentialFile(files.certificate).write(certificate.pem)
         try CredentialFile(files.authority).write(trustedText)
     }
 
@@ -101,10 +88,10 @@ package struct CertificateAuthority: Sendable {
         let files = NodeCertificate.Files(in: folder)
         let key = try CredentialFile(files.key).readKey()
         // A certificate that is missing or damaged is renewed as that of a node.
-        let names = try? CredentialFile(files.certificate).readCertificate().extensions.subjectAlternativeNames
-        let isClient = names?.contains(.uniformResourceIdentifier(NodeIdentity.clientURI)) == true
-        let certificate = try sign(key.publicKey, of: node, valid: valid, isClient: isClient)
-        try CredentialFile(files.certificate).write(certificate, isReplacing: true)
+        let uris = try? CredentialFile(files.certificate).readCertificate().uris
+        let isClient = uris?.contains(NodeIdentity.clientURI) == true
+        let certificate = try sign(key, of: node, valid: valid, isClient: isClient)
+        try CredentialFile(files.certificate).write(certificate.pem, isReplacing: true)
         // While the authority changes, the file has both authorities, and must keep them.
         let authorities = CredentialFile(files.authority)
         if authorities.exists, try authorities.contains(trustedText) { return }
@@ -112,42 +99,16 @@ package struct CertificateAuthority: Sendable {
     }
 
     private func sign(
-        _ nodeKey: Certificate.PublicKey, of node: NodeIdentity, valid: Range<Int>, isClient: Bool
+        _ nodeKey: PrivateKey, of node: NodeIdentity, valid: Range<Int>, isClient: Bool
     ) throws(CertificateProblem) -> Certificate {
+        let uris = isClient ? [node.uri, NodeIdentity.clientURI] : [node.uri]
+        let request = Certificate.Request(
+            role: .peer(uris: uris, issuer: certificate), organization: node.cluster, commonName: node.name,
+            key: nodeKey, valid: valid)
         do {
-            // Another tool may have derived the identifier from the authority's key in another way.
-            let ownIdentifier =
-                try certificate.extensions.subjectKeyIdentifier ?? SubjectKeyIdentifier(hash: certificate.publicKey)
-            let uris = isClient ? [node.uri, NodeIdentity.clientURI] : [node.uri]
-            let extensions = try Certificate.Extensions {
-                Critical(BasicConstraints.notCertificateAuthority)
-                Critical(KeyUsage(digitalSignature: true))
-                // Each node calls and is called.
-                try ExtendedKeyUsage([.serverAuth, .clientAuth])
-                SubjectAlternativeNames(uris.map(GeneralName.uniformResourceIdentifier))
-                SubjectKeyIdentifier(hash: nodeKey)
-                AuthorityKeyIdentifier(keyIdentifier: ownIdentifier.keyIdentifier)
-            }
-            return try Certificate(
-                version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: nodeKey,
-                notValidBefore: Date(seconds: valid.lowerBound), notValidAfter: Date(seconds: valid.upperBound),
-                issuer: certificate.subject, subject: Self.distinguishedName(node.name, in: node.cluster),
-                extensions: extensions, issuerPrivateKey: key)
+            return try Certificate(request, signedBy: key)
         } catch {
             throw CertificateProblem("No certificate can be made for \"\(node.name)\": \(error).")
         }
     }
-
-    private static func makeKey() -> Certificate.PrivateKey { Certificate.PrivateKey(P256.Signing.PrivateKey()) }
-
-    private static func distinguishedName(_ commonName: String, in cluster: String) throws -> DistinguishedName {
-        try DistinguishedName {
-            OrganizationName(cluster)
-            CommonName(commonName)
-        }
-    }
-}
-
-extension Date {
-    fileprivate init(seconds: Int) { self.init(timeIntervalSince1970: Double(seconds)) }
 }

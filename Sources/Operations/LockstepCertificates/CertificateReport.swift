@@ -1,7 +1,4 @@
-import FoundationEssentials
 import LockstepCluster
-import SwiftASN1
-import X509
 
 /// The names and the validity of a certificate.
 package struct CertificateReport: Sendable {
@@ -21,27 +18,11 @@ package struct CertificateReport: Sendable {
     }
 
     init(_ certificate: Certificate) {
-        // A malformed extension grants nothing, like an absent one.
-        let alternativeNames = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
-        let constraints = (try? certificate.extensions.basicConstraints) ?? .notCertificateAuthority
-
-        nodes = alternativeNames.compactMap { name in
-            guard case .uniformResourceIdentifier(let uri) = name else { return nil }
-            return NodeIdentity(uri: uri)
-        }
-        isAuthority = constraints != .notCertificateAuthority
-        let subject = certificate.subject
-        let isOurs = isAuthority && subject.text(of: .RDNAttributeType.commonName) == CertificateAuthority.commonName
-        cluster = isOurs ? subject.text(of: .RDNAttributeType.organizationName) : nil
-        validFrom = Int(certificate.notValidBefore.timeIntervalSince1970)
-        validUntil = Int(certificate.notValidAfter.timeIntervalSince1970)
-    }
-}
-
-extension DistinguishedName {
-    /// Returns the value of an attribute; nil if the name lacks the attribute, or the value is not a text.
-    fileprivate func text(of type: ASN1ObjectIdentifier) -> String? {
-        guard let attribute = joined().first(where: { $0.type == type }) else { return nil }
-        return String(attribute.value)
+        nodes = certificate.uris.compactMap(NodeIdentity.init(uri:))
+        isAuthority = certificate.isAuthority
+        let isOurs = isAuthority && certificate.commonName == CertificateAuthority.commonName
+        cluster = isOurs ? certificate.organization : nil
+        validFrom = certificate.validFrom
+        validUntil = certificate.validUntil
     }
 }

@@ -150,7 +150,7 @@ struct DeltaTests {
     @Test("The signatures of deltas verify, also on a member that has received them")
     func signed() async throws {
         let folder = try TemporaryFolder()
-        let key = try SignerKey(name: "test", using: .swiftCrypto)
+        let key = SignerKey(name: "test")
         try Data(key.text.utf8).write(to: URL(filePath: "\(folder.path)/key"))
         chmod("\(folder.path)/key", 0o600)
         var options = GroupOptions(durability: .everyMember)
@@ -167,7 +167,7 @@ struct DeltaTests {
                 let (path, kept) = try snapshots(of: name, in: cluster)
                 #expect(kept.map(\.layers.count) == [1, 1, 2, 3])
                 try LogStore.open(LocalDisk(path), .read).reader(of: "warehouse").verifySignatures(
-                    of: "warehouse", with: [key.verifier], using: .swiftCrypto)
+                    of: "warehouse", with: [key.verifier])
             }
         }
         withExtendedLifetime(folder) {}

@@ -125,7 +125,7 @@ struct StoredGroupTests {
     @Test("A signed history covers the rows")
     func signed() async throws {
         let folder = try TemporaryFolder()
-        let key = try SignerKey(name: "test", using: .swiftCrypto)
+        let key = SignerKey(name: "test")
         _ = FileManager.default.createFile(
             atPath: "\(folder.path)/key", contents: Data(key.text.utf8), attributes: [.posixPermissions: 0o600])
         var options = GroupOptions(durability: .everyMember)
@@ -143,7 +143,7 @@ struct StoredGroupTests {
             try flipBit(in: databaseFiles(named: ".sst", in: directory)[0])
             let reader = try LogStore.open(LocalDisk(directory), .read).reader(of: "archive")
             #expect(throws: LogError.self) {
-                try reader.verifySignatures(of: "archive", with: [key.verifier], from: 0, using: .swiftCrypto)
+                try reader.verifySignatures(of: "archive", with: [key.verifier], from: 0)
             }
         }
     }

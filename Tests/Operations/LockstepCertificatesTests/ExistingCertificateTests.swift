@@ -7,7 +7,7 @@
 
     @testable import LockstepNetwork
 
-    @Suite("Certificates that an earlier release or another tool has made")
+    @Suite("Certificates that exist already")
     final class ExistingCertificateTests: Sendable {
         private let node = NodeIdentity(cluster: "shop", name: "a")
         private let root = FileManager.default.temporaryDirectory.appending(path: "lockstep-\(UUID().uuidString)").path
@@ -19,16 +19,16 @@
 
         @Test(
             "A node starts with an existing certificate",
-            arguments: ["libcrypto", "openssl-ec", "openssl-rsa-pss"])
+            arguments: ["lockstep", "openssl-ec", "openssl-rsa-pss"])
         func nodeStarts(fixture: String) throws {
             let folder = try copy(fixture)
             let credentials = try load(node, from: folder)
             #expect(credentials.own.identities == [node])
         }
 
-        @Test("The certificates of an earlier release show their cluster, node and validity")
-        func earlierCertificatesAreRead() throws {
-            let folder = try copy("libcrypto")
+        @Test("Existing certificates show their cluster, node and validity")
+        func certificatesAreRead() throws {
+            let folder = try copy("lockstep")
             let authority = try CertificateReport(at: "\(folder)/authority.pem")
             #expect(authority.isAuthority && authority.cluster == "shop" && authority.nodes.isEmpty)
             let report = try CertificateReport(at: "\(folder)/node.pem")
@@ -36,7 +36,7 @@
             #expect(report.validFrom == 1_798_671_369 && report.validUntil == 4_943_634_969)
         }
 
-        @Test("An existing authority renews a node, which keeps its key", arguments: ["libcrypto", "openssl-ec"])
+        @Test("An existing authority renews a node, which keeps its key", arguments: ["lockstep", "openssl-ec"])
         func existingAuthorityRenews(fixture: String) throws {
             let folder = try copy(fixture)
             let keptFiles = ["node.key", "authority.pem"].map { CredentialFile("\(folder)/\($0)") }
@@ -49,7 +49,7 @@
             #expect(try keptFiles.map { try $0.read() } == before)
         }
 
-        @Test("An existing authority signs a new node", arguments: ["libcrypto", "openssl-ec"])
+        @Test("An existing authority signs a new node", arguments: ["lockstep", "openssl-ec"])
         func existingAuthoritySigns(fixture: String) throws {
             let folder = try copy(fixture)
             let newcomer = NodeIdentity(cluster: "shop", name: "b")
@@ -64,7 +64,7 @@
 
         @Test("A new node trusts all certificates of its authority's file")
         func wholeBundleIsCopied() throws {
-            let folder = try copy("libcrypto")
+            let folder = try copy("lockstep")
             let term = CertificateTerm.range(days: 60)
             try CertificateAuthority(of: "shop", valid: term).write(to: "\(folder)/former")
             let file = CredentialFile("\(folder)/authority.pem")
@@ -78,18 +78,17 @@
 
         @Test("An authority with the key of another certificate is refused")
         func foreignKeyIsRefused() throws {
-            let folder = try copy("libcrypto")
+            let folder = try copy("lockstep")
             let nodeKey = try CredentialFile("\(folder)/node.key").read()
             try CredentialFile("\(folder)/authority.key").write(nodeKey, isReplacing: true)
             let error = #expect(throws: CertificateProblem.self) { try CertificateAuthority(in: folder) }
             #expect(error?.description.contains("is not the key of") == true)
         }
 
-        @Test("A certificate with an unsupported signature is not reported as malformed")
-        func unsupportedSignatureIsNamed() throws {
+        @Test("A certificate with an RSA-PSS signature shows its node")
+        func rsaPSSCertificateIsRead() throws {
             let folder = try copy("openssl-rsa-pss")
-            let error = #expect(throws: CertificateProblem.self) { try CertificateReport(at: "\(folder)/node.pem") }
-            #expect(error?.description.contains("Nodes may accept it") == true)
+            #expect(try CertificateReport(at: "\(folder)/node.pem").nodes == [node])
         }
 
         /// Copies a folder of `Fixtures`, and returns the copy's path.

@@ -1,12 +1,12 @@
-import Crypto
+import LockstepCrypto
 
 extension SecretKey {
     /// The size of an authentication code.
-    static let codeBytes = SHA256.byteCount
+    static let codeBytes = HashFunction.sha256.byteCount
 
     /// Returns the authentication code of a message: HMAC-SHA256 (RFC 2104).
     func code(of message: [UInt8]) -> [UInt8] {
-        Array(HMAC<SHA256>.authenticationCode(for: message, using: SymmetricKey(data: bytes)))
+        HashFunction.sha256.authenticationCode(of: message, key: bytes)
     }
 
     /// Returns the key for a grant, as hexadecimal text. Each holder of the cluster key can compute it, so members store nothing for it.
@@ -17,6 +17,6 @@ extension SecretKey {
 
     /// Returns true if `code` authenticates `message`. It takes as long for a wrong code as for the right one.
     func isValid(_ code: [UInt8], of message: [UInt8]) -> Bool {
-        HMAC<SHA256>.isValidAuthenticationCode(code, authenticating: message, using: SymmetricKey(data: bytes))
+        HashFunction.sha256.isValid(code, of: message, key: bytes)
     }
 }

@@ -1,5 +1,5 @@
-import Crypto
 import Glibc
+import LockstepCrypto
 import LockstepFabric
 
 extension HostIdentity {
@@ -8,7 +8,7 @@ extension HostIdentity {
         guard let kernel = KernelFile.text("/proc/sys/kernel/random/boot_id"), let network = networkNamespace() else {
             return .unshared
         }
-        let hash = SHA256.hash(data: Array("\(kernel) \(network) \(getuid())".utf8))
+        let hash = HashFunction.sha256.hash(Array("\(kernel) \(network) \(getuid())".utf8))
         return HostIdentity(value: hash.prefix(MemoryLayout<UInt64>.size).reduce(0) { $0 << 8 | UInt64($1) })
     }()
 

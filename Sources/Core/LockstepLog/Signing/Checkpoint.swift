@@ -1,3 +1,5 @@
+import LockstepCrypto
+
 /// The contents of a signed note: the SHA-256 chain of a group's history at one position. `docs/internals/log-format.md` has the text.
 package struct Checkpoint: Sendable {
     let group: String
@@ -19,7 +21,7 @@ package struct Checkpoint: Sendable {
     }
 
     /// Extends the chain over the entries up to an index.
-    mutating func advance(to index: UInt64, in reader: HistoryReader, using algorithms: SigningAlgorithms) throws {
+    mutating func advance(to index: UInt64, in reader: HistoryReader) throws {
         try reader.forEachRecord(from: position.index, to: index) { record in
             guard record.start == position else {
                 throw SignatureError("The entries behind version \(position.version) do not continue it.")
@@ -30,7 +32,7 @@ package struct Checkpoint: Sendable {
                     UInt64(entry.kind.rawValue).littleEndian, UInt64(entry.sender).littleEndian, entry.time.littleEndian
                 )
                 let prefix = withUnsafeBytes(of: words) { chain + $0 }
-                chain = algorithms.hash(prefix, entry.payload)
+                chain = HashFunction.sha256.hash(prefix, followedBy: entry.payload)
                 position = next
             }
         }
@@ -56,7 +58,7 @@ extension Checkpoint {
             default: break
             }
         }
-        guard text == signed, chain.count == SigningAlgorithms.hashBytes else {
+        guard text == signed, chain.count == HashFunction.sha256.byteCount else {
             throw SignatureError("The note at version \(position.version) is that of another group or position.")
         }
     }
@@ -70,27 +72,27 @@ package struct SignedHead: Sendable, Hashable, Codable {
 
 extension HistoryReader {
     /// Returns the SHA-256 chain over the frames of layers, continued from the hash of the layers below them.
-    func hash(of layers: [Snapshot.Layer], after below: [UInt8]? = nil, using algorithms: SigningAlgorithms)
+    func hash(of layers: [Snapshot.Layer], after below: [UInt8]? = nil)
         throws(LogError) -> [UInt8]
     {
-        var hash = below ?? [UInt8](repeating: 0, count: SigningAlgorithms.hashBytes)
+        var hash = below ?? [UInt8](repeating: 0, count: HashFunction.sha256.byteCount)
         for layer in layers {
             var frames = try open(layer)
             while let frame = try frames.next() {
-                hash = frame.withUnsafeBytes { algorithms.hash(hash, $0) }
+                hash = frame.withUnsafeBytes { HashFunction.sha256.hash(hash, followedBy: $0) }
             }
         }
         return hash
     }
 
     /// Returns the hash of a snapshot: the chain over its layers, continued by the name and the hash of each database file.
-    func hash(of snapshot: Snapshot, using algorithms: SigningAlgorithms, _ files: FileHashes) throws(LogError)
+    func hash(of snapshot: Snapshot, _ files: FileHashes) throws(LogError)
         -> [UInt8]
     {
-        var hash = try hash(of: snapshot.layers, using: algorithms)
+        var hash = try hash(of: snapshot.layers)
         for file in snapshot.databaseFiles {
-            let link = try files.hash(of: file, in: self, using: algorithms) + file.name.utf8
-            hash = link.withUnsafeBytes { algorithms.hash(hash, $0) }
+            let link = try files.hash(of: file, in: self) + file.name.utf8
+            hash = link.withUnsafeBytes { HashFunction.sha256.hash(hash, followedBy: $0) }
         }
         files.keep(only: snapshot.databaseFiles)
         return hash
@@ -102,7 +104,7 @@ extension HistoryReader {
     /// - Throws: ``SignatureError``, or ``LogError``.
     @discardableResult
     package func verifySignatures(
-        of group: String, with keys: [VerifierKey], from index: UInt64 = 0, using algorithms: SigningAlgorithms,
+        of group: String, with keys: [VerifierKey], from index: UInt64 = 0,
         _ files: FileHashes = FileHashes()
     ) throws
         -> Checkpoint
@@ -118,7 +120,7 @@ extension HistoryReader {
             }
             guard let last else { return signed }
             var found = last
-            try found.advance(to: position.index, in: self, using: algorithms)
+            try found.advance(to: position.index, in: self)
             guard found.position == position, found.chain == signed.chain else {
                 throw SignatureError(
                     "The entries between versions \(last.position.version) and \(position.version) are not those that were signed."
@@ -128,7 +130,7 @@ extension HistoryReader {
         }
         for snapshot in history.snapshots where snapshot.position.index >= index {
             last = try check(
-                snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot, using: algorithms, files))
+                snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot, files))
         }
         return try check(head.note, at: head.position, snapshot: nil)
     }

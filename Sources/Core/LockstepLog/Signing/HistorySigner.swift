@@ -7,7 +7,6 @@ package struct HistorySigner: Sendable {
     private var unattested: [ClosedRange<UInt64>] = []
 
     private let fileHashes = FileHashes()
-    private var algorithms: SigningAlgorithms { key.verifier.algorithms }
 
     private static let unattestedMax = 64
 
@@ -38,9 +37,9 @@ package struct HistorySigner: Sendable {
             return try adopt(&reader)
         }
         let head = try reader.verifySignatures(
-            of: group, with: trusted, from: last.position.index, using: algorithms, fileHashes)
+            of: group, with: trusted, from: last.position.index, fileHashes)
         var end = head
-        try end.advance(to: .max, in: reader, using: algorithms)
+        try end.advance(to: .max, in: reader)
         if end.position.version > head.position.version { disclaim(head.position.version + 1...end.position.version) }
     }
 
@@ -68,26 +67,26 @@ package struct HistorySigner: Sendable {
 
     /// Signs a snapshot with which a history begins. The chain begins with the snapshot's hash.
     package func sign(first snapshot: Snapshot, in reader: HistoryReader) throws -> Notes {
-        let hash = try reader.hash(of: snapshot, using: algorithms, fileHashes)
-        return try notes(Checkpoint(group: group, position: snapshot.position, chain: hash), snapshot: hash)
+        let hash = try reader.hash(of: snapshot, fileHashes)
+        return notes(Checkpoint(group: group, position: snapshot.position, chain: hash), snapshot: hash)
     }
 
     /// Signs a snapshot and the entries before it; nil if the history begins later.
     package func sign(_ snapshot: Snapshot, in reader: HistoryReader) throws -> Notes? {
         guard let checkpoint = try checkpoint(at: snapshot.position.index, in: reader) else { return nil }
         guard snapshot.databaseFiles.isEmpty else {
-            return try notes(checkpoint, snapshot: reader.hash(of: snapshot, using: algorithms, fileHashes))
+            return try notes(checkpoint, snapshot: reader.hash(of: snapshot, fileHashes))
         }
         let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() && $0.databaseFiles.isEmpty }
         // Without a valid note of the lower layers, all layers are hashed again.
         let below = base.flatMap { try? open($0.note, at: $0.position).snapshot }
         let layers = below == nil ? snapshot.layers : [snapshot.top]
-        return try notes(checkpoint, snapshot: reader.hash(of: layers, after: below, using: algorithms))
+        return try notes(checkpoint, snapshot: reader.hash(of: layers, after: below))
     }
 
     /// Signs the entries up to an index; nil if the history begins later.
     package func sign(upTo index: UInt64, in reader: HistoryReader) throws -> Notes? {
-        try checkpoint(at: index, in: reader).map { try notes($0) }
+        try checkpoint(at: index, in: reader).map { notes($0) }
     }
 
     private func checkpoint(at index: UInt64, in reader: HistoryReader) throws -> Checkpoint? {
@@ -97,10 +96,10 @@ package struct HistorySigner: Sendable {
         } else {
             guard let base = reader.history.snapshots.last(where: { $0.position.index <= index }) else { return nil }
             try reader.verifySignatures(
-                of: group, with: trusted, from: base.position.index, using: algorithms, fileHashes)
+                of: group, with: trusted, from: base.position.index, fileHashes)
             checkpoint = try open(base.note, at: base.position)
         }
-        try checkpoint.advance(to: index, in: reader, using: algorithms)
+        try checkpoint.advance(to: index, in: reader)
         return checkpoint
     }
 
@@ -108,14 +107,14 @@ package struct HistorySigner: Sendable {
         try Checkpoint(note, of: group, at: position, keys: trusted)
     }
 
-    private func notes(_ checkpoint: Checkpoint, snapshot hash: [UInt8]? = nil) throws -> Notes {
+    private func notes(_ checkpoint: Checkpoint, snapshot hash: [UInt8]? = nil) -> Notes {
         var head = checkpoint
         var snapshot = checkpoint
         head.snapshot = nil
         head.unattested = unattested
         snapshot.snapshot = hash
         snapshot.unattested = []
-        return try Notes(
+        return Notes(
             head: SignedHead(position: head.position, note: key.sign(head.text)),
             snapshot: hash == nil ? nil : key.sign(snapshot.text))
     }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import LockstepCrypto
 
 // Signed notes and their keys, as https://c2sp.org/signed-note specifies them.
 
@@ -14,29 +15,27 @@ package struct VerifierKey: Sendable {
     package let name: String
     fileprivate let id: [UInt8]
     private let key: [UInt8]
-    let algorithms: SigningAlgorithms
 
     /// The byte before a key that names its algorithm.
     private static let ed25519: UInt8 = 1
     /// The size of a key's ID, which is the start of a hash of the key and its name.
     private static let idBytes = 4
 
-    fileprivate init(name: String, key: [UInt8], using algorithms: SigningAlgorithms) {
-        let hash = key.withUnsafeBytes { algorithms.hash(Array("\(name)\n".utf8) + [Self.ed25519], $0) }
+    fileprivate init(name: String, key: [UInt8]) {
+        let hash = HashFunction.sha256.hash(Array("\(name)\n".utf8) + [Self.ed25519] + key)
         self.name = name
         id = Array(hash.prefix(Self.idBytes))
         self.key = key
-        self.algorithms = algorithms
     }
 
     /// Reads `name+id+key`.
-    package init(_ text: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
+    package init(_ text: String) throws(SignatureError) {
         let text = text.filter { !$0.isWhitespace }
         // The error does not repeat the text, since the text may be a private key.
         let malformed = SignatureError(
             "A public key is malformed. Use the line in a .pub file of `lockstep log keygen`.")
         guard let (name, key) = Self.parse(text[...]) else { throw malformed }
-        self.init(name: name, key: key, using: algorithms)
+        self.init(name: name, key: key)
         // Writing the key anew checks its ID and its algorithm.
         guard self.text == text else { throw malformed }
     }
@@ -44,7 +43,7 @@ package struct VerifierKey: Sendable {
     fileprivate static func parse(_ text: Substring) -> (name: String, key: [UInt8])? {
         let parts = text.split(separator: "+", maxSplits: 2)
         guard parts.count == 3, let key = [UInt8](base64: parts[2])?.dropFirst(),
-            key.count == SigningAlgorithms.keyBytes
+            key.count == Ed25519Key.byteCount
         else { return nil }
         return (String(parts[0]), Array(key))
     }
@@ -63,7 +62,7 @@ package struct VerifierKey: Sendable {
             [UInt8](base64: $0.dropFirst(prefix.count))
         }
         guard let signature = signatures.first(where: { $0.starts(with: id) })?.dropFirst(id.count),
-            algorithms.verify(Array(signature), Array(text.utf8), key)
+            Ed25519Key.isValid(Array(signature), of: Array(text.utf8), publicKey: key)
         else { return nil }
         return text
     }
@@ -72,45 +71,33 @@ package struct VerifierKey: Sendable {
 /// A named, private Ed25519 key.
 package struct SignerKey: Sendable {
     package let verifier: VerifierKey
-    private let seed: [UInt8]
+    private let key: Ed25519Key
 
     private static let prefix = "PRIVATE+KEY+"
 
     /// Creates a random key. The name has neither spaces nor plus signs.
-    package init(name: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
-        let seed = (0..<SigningAlgorithms.keyBytes).map { _ in UInt8.random(in: .min ... .max) }
-        try self.init(name: name, seed: seed, using: algorithms)
-    }
+    package init(name: String) { self.init(name: name, key: Ed25519Key()) }
 
     /// Reads `PRIVATE+KEY+name+id+key`.
-    package init(_ text: String, using algorithms: SigningAlgorithms) throws(SignatureError) {
+    package init(_ text: String) throws(SignatureError) {
         let text = text.filter { !$0.isWhitespace }
         let malformed = SignatureError("The private key is malformed. Use a .key file of `lockstep log keygen`.")
         guard let (name, seed) = VerifierKey.parse(text.dropFirst(Self.prefix.count)) else { throw malformed }
-        try self.init(name: name, seed: seed, using: algorithms)
+        self.init(name: name, key: Ed25519Key(seed: seed))
         // Writing the key anew checks its prefix, its ID and its algorithm.
         guard self.text == text else { throw malformed }
     }
 
-    private init(name: String, seed: [UInt8], using algorithms: SigningAlgorithms) throws(SignatureError) {
-        do {
-            verifier = VerifierKey(name: name, key: try algorithms.publicKey(seed), using: algorithms)
-        } catch {
-            throw SignatureError("The private key \"\(name)\" cannot be used: \(error).")
-        }
-        self.seed = seed
+    private init(name: String, key: Ed25519Key) {
+        verifier = VerifierKey(name: name, key: key.publicKey)
+        self.key = key
     }
 
-    package var text: String { Self.prefix + verifier.text(of: seed) }
+    package var text: String { Self.prefix + verifier.text(of: key.seed) }
 
     /// Returns the note for a text that ends with a newline.
-    package func sign(_ text: String) throws(SignatureError) -> String {
-        do {
-            let signature = try verifier.algorithms.sign(Array(text.utf8), seed)
-            return "\(text)\n— \(verifier.name) \((verifier.id + signature).base64)\n"
-        } catch {
-            throw SignatureError("The private key \"\(verifier.name)\" cannot sign: \(error).")
-        }
+    package func sign(_ text: String) -> String {
+        "\(text)\n— \(verifier.name) \((verifier.id + key.sign(Array(text.utf8))).base64)\n"
     }
 }
 

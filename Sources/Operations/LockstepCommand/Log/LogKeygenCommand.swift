@@ -18,7 +18,7 @@ struct LogKeygenCommand: ParsableCommand {
     func validate() throws { try ValidationError.check(nodeName: name) }
 
     func run() throws {
-        let key = try SignerKey(name: name, using: .swiftCrypto)
+        let key = SignerKey(name: name)
         let path = "\(out)/\(name)"
         try CredentialFile.makeFolder(out)
         try CredentialFile("\(path).key").write(key.text + "\n", isSecret: true)

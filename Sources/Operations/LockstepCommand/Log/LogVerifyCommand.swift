@@ -35,7 +35,7 @@ struct LogVerifyCommand: ParsableCommand {
 
     func run() throws {
         let texts = try keys.flatMap { try CredentialFile($0).read().split(whereSeparator: \.isNewline) }
-        let verifiers = try texts.map { try VerifierKey(String($0), using: .swiftCrypto) }
+        let verifiers = try texts.map { try VerifierKey(String($0)) }
         var worst = Grade.intact.rawValue
         var readable = [String]()
         func report(_ check: () throws -> [Line]) -> Bool {
@@ -80,7 +80,7 @@ struct LogVerifyCommand: ParsableCommand {
         guard damage.isEmpty else { return damage.map { (.damaged, "\($0)") } }
         var text = "\(reader.history.versionsText) are intact"
         if !keys.isEmpty {
-            let head = try reader.verifySignatures(of: name, with: verifiers, using: .swiftCrypto)
+            let head = try reader.verifySignatures(of: name, with: verifiers)
             text += ", and signed up to version \(head.position.version)"
             for versions in head.unattested {
                 text +=

@@ -23,17 +23,17 @@ struct SignedHistoryTests {
     @Test("A signed note matches the example of golang.org/x/mod/sumdb/note byte for byte")
     func matchesTheExample() throws {
         let key = try SignerKey(
-            "PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz", using: .swiftCrypto)
+            "PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz")
         let verifier = try VerifierKey(
-            "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW", using: .swiftCrypto)
+            "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW")
         let text =
             "If you think cryptography is the answer to your problem,\nthen you don't know what your problem is.\n"
         let note =
             "\(text)\n— PeterNeumann x08go/ZJkuBS9UG/SffcvIAQxVBtiFupLLr8pAcElZInNIuGUgYN1FFYC2pZSNXgKvqfqdngotpRZb6KE6RyyBwJnAM=\n"
-        #expect(try key.sign(text) == note)
+        #expect(key.sign(text) == note)
         #expect(verifier.open(note) == text)
         #expect(verifier.open("i" + note.dropFirst()) == nil)
-        #expect(throws: SignatureError.self) { try VerifierKey(key.text, using: .swiftCrypto) }
+        #expect(throws: SignatureError.self) { try VerifierKey(key.text) }
     }
 
     /// The fixture is the backup of a `Notebook` with one text in a snapshot and two in a segment. Never write it again.

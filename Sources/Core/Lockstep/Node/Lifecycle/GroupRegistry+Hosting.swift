@@ -150,7 +150,7 @@ extension GroupRegistry {
         let log = try await NodeLog.read(within: node.loadTimeout) {
             let log = try GroupLog(
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
-                signing: channel.options.signing.map { LogSigning($0, using: .swiftCrypto) }, in: node
+                signing: channel.options.signing, in: node
             ) {
                 if !wasDecoded { try ActorReplica<Replica>.read($0.open(), into: makeAnother()) }
             }

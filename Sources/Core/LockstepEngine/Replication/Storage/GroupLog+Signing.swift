@@ -1,22 +1,13 @@
 import LockstepLog
 import Synchronization
 
-/// The settings and the algorithms with which a node signs the history of a group.
-package struct LogSigning: Sendable {
-    private let settings: GroupOptions.HistorySigning
-    private let algorithms: SigningAlgorithms
-
-    package init(_ settings: GroupOptions.HistorySigning, using algorithms: SigningAlgorithms) {
-        self.settings = settings
-        self.algorithms = algorithms
-    }
-
+extension GroupOptions.HistorySigning {
     /// Reads the keys, and checks the intact part of a stored history against its signatures. It blocks.
     func signer(of group: GroupID, resuming reader: inout HistoryReader, in store: LogStore) throws -> HistorySigner {
         var signer = try signer(of: group)
         do {
             try signer.resume(
-                &reader, of: store.reader(of: group.name).history, adoptsUnsigned: settings.adoptsUnsignedHistory)
+                &reader, of: store.reader(of: group.name).history, adoptsUnsigned: adoptsUnsignedHistory)
         } catch let error as SignatureError {
             throw LockstepError(
                 .storageFailed,
@@ -31,16 +22,16 @@ package struct LogSigning: Sendable {
 
     private func signer(of group: GroupID) throws -> HistorySigner {
         let file = KeyFile(
-            path: settings.keyFile, sizes: 1...1024, title: "The signing key",
+            path: keyFile, sizes: 1...1024, title: "The signing key",
             remedy: "Name a key from `lockstep log keygen`.")
         guard let bytes = try file.readIfThere() else { throw file.problem("does not exist. \(file.remedy)") }
         do {
             return try HistorySigner(
-                group: group.name, key: SignerKey(String(decoding: bytes, as: UTF8.self), using: algorithms),
-                trusting: settings.formerKeys.map { try VerifierKey($0, using: algorithms) })
+                group: group.name, key: SignerKey(String(decoding: bytes, as: UTF8.self)),
+                trusting: formerKeys.map { try VerifierKey($0) })
         } catch {
             throw LockstepError(
-                .invalidConfiguration, "\"\(group)\" cannot be signed with \"\(settings.keyFile)\". \(error)",
+                .invalidConfiguration, "\"\(group)\" cannot be signed with \"\(keyFile)\". \(error)",
                 cause: error)
         }
     }

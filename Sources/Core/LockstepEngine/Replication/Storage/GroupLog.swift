@@ -60,7 +60,7 @@ package final class GroupLog: Sendable {
     /// - Parameter decode: Checks that a snapshot of another release can be decoded.
     package init(
         _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: GroupOptions.SnapshotPolicy,
-        signing: LogSigning? = nil, in node: NodeLog,
+        signing: GroupOptions.HistorySigning? = nil, in node: NodeLog,
         decode: (LoggedState) throws -> Void
     ) throws {
         self.group = group
