@@ -5,28 +5,35 @@ import PackageDescription
 
 // MARK: - Settings
 
-/// `LOCKSTEP_STRICT=1` turns warnings into errors. CI sets it; a consumer's build never fails on a warning.
-let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
+/// `LOCKSTEP_STRICT=1`, which `scripts/build` sets, turns warnings into errors. A consumer's build never fails on a warning, and
+/// neither does a build with a later compiler than the one that Lockstep is tested with.
+#if compiler(<6.4)
+    let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
+#else
+    let isStrict = false
+#endif
+
+/// Returns the items of a variable whose value is a list with commas.
+///
+/// `scripts/build` names its traits in `LOCKSTEP_TRAITS`, so that the samples get the same traits, and can reuse the built modules.
+func listInEnvironment(_ name: String) -> [String] {
+    Context.environment[name, default: ""].split(separator: ",").map(String.init)
+}
 
 /// `LOCKSTEP_DOCS=1` adds the DocC plugin, which consumers should not have to resolve.
 let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 
-/// Compiles a module in one piece, and once: its importers wait for all of it anyway.
-/// A clean build is faster that way.
-let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
+let commonCSettings: [CSetting] = [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
 
-let plainCSettings: [CSetting] = [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
-
-let plainSwiftSettings: [SwiftSetting] =
+let commonSwiftSettings: [SwiftSetting] =
     [
         .swiftLanguageMode(.v6),
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("MemberImportVisibility"),
-    ] + (isStrict ? [.treatAllWarnings(as: .error), .unsafeFlags(wholeModule)] : [])
+    ] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
 
-/// The simulations run in these, thousands a test: as fast as a release, with every check of a debug build.
-let simulatedSwiftSettings: [SwiftSetting] =
-    plainSwiftSettings + (isStrict ? [.unsafeFlags(["-O", "-assert-config", "Debug"])] : [])
+/// Compiles a module in one piece and once, which makes a clean build faster.
+let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
 // MARK: - The macro's syntax library
 //
@@ -109,29 +116,29 @@ extension Target.Dependency {
 
 @MainActor extension Target {
     static func swift(
-        _ folder: String, _ imports: [Dependency], resources: [Resource]? = nil, isSimulated: Bool = false
+        _ folder: String, _ imports: [Dependency], resources: [Resource]? = nil
     ) -> Target {
         .target(
             name: moduleName(of: folder), dependencies: imports, path: "Sources/\(folder)", resources: resources,
-            swiftSettings: isSimulated ? simulatedSwiftSettings : plainSwiftSettings)
+            swiftSettings: commonSwiftSettings)
     }
 
     static func c(_ folder: String, settings: [CSetting] = [], libraries: [String] = []) -> Target {
         .target(
-            name: moduleName(of: folder), path: "Sources/\(folder)", cSettings: plainCSettings + settings,
+            name: moduleName(of: folder), path: "Sources/\(folder)", cSettings: commonCSettings + settings,
             linkerSettings: libraries.map { .linkedLibrary($0) })
     }
 
     static func program(_ folder: String, _ imports: [Dependency]) -> Target {
         .executableTarget(
             name: moduleName(of: folder), dependencies: imports, path: "Sources/\(folder)",
-            swiftSettings: plainSwiftSettings)
+            swiftSettings: commonSwiftSettings)
     }
 
     static func tests(_ folder: String, _ imports: [Dependency], exclude: [String] = []) -> Target {
         .testTarget(
             name: moduleName(of: folder), dependencies: imports, path: "Tests/\(folder)", exclude: exclude,
-            swiftSettings: plainSwiftSettings)
+            swiftSettings: commonSwiftSettings)
     }
 
     private static func moduleName(of folder: String) -> String { URL(fileURLWithPath: folder).lastPathComponent }
@@ -170,8 +177,7 @@ let package = Package(
     traits: [
         .trait(name: "TLS", description: "TLS between hosts. It takes longer to build than all the rest."),
         .trait(name: "SwiftConfiguration", description: "A node's settings from any provider of swift-configuration."),
-        // Tests and checks cover them.
-        .default(enabledTraits: isStrict ? ["TLS", "SwiftConfiguration"] : []),
+        .default(enabledTraits: Set(listInEnvironment("LOCKSTEP_TRAITS"))),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
@@ -191,31 +197,28 @@ let package = Package(
     targets: [
         // Core: the runtime, from the bottom up. `import Lockstep` builds nothing else.
         .c("Core/CLockstep"),
-        .swift("Core/LockstepFabric", ["CLockstep"], isSimulated: true),
-        .swift("Core/LockstepProtocol", ["LockstepFabric", .deque], isSimulated: true),
+        .swift("Core/LockstepFabric", ["CLockstep"]),
+        .swift("Core/LockstepProtocol", ["LockstepFabric", .deque]),
         .systemLibrary(name: "CLibcrypto", path: "Sources/Core/CLibcrypto", providers: [.apt(["libssl-dev"])]),
         .swift("Core/LockstepCrypto", ["CLibcrypto"]),
-        .swift("Core/LockstepLog", ["CLockstep", "LockstepCrypto"], isSimulated: true),
+        .swift("Core/LockstepLog", ["CLockstep", "LockstepCrypto"]),
         .macro(
             name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
-            swiftSettings: plainSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
+            swiftSettings: commonSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
         .swift(
-            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .deque, .logging],
-            isSimulated: true),
+            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .deque, .logging]),
         .swift("Core/LockstepCollections", ["LockstepBase"]),
         .swift(
-            "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging],
-            isSimulated: true),
+            "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging]),
         .swift(
             "Core/LockstepEngine",
             [
                 "CLockstep", "LockstepBase", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros",
                 "LockstepProtocol", .coreMetrics, .deque, .heap, .instrumentation, .logging,
-            ], isSimulated: true),
+            ]),
         .swift(
             "Core/LockstepControl",
-            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", "LockstepCrypto", .deque, .logging],
-            isSimulated: true),
+            ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", "LockstepCrypto", .deque, .logging]),
         .swift(
             "Core/LockstepNetwork",
             ["CLockstep", "LockstepControl", "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS]),
@@ -225,29 +228,27 @@ let package = Package(
                 "CLockstep", "LockstepCollections", "LockstepControl", "LockstepEngine", "LockstepFabric",
                 "LockstepLog", "LockstepNetwork",
                 "LockstepProtocol", .deque, .logging,
-            ], isSimulated: true),
+            ]),
 
         // Libraries: what programs build from replicated actors.
-        .swift("Libraries/LockstepCollectives", ["Lockstep"], isSimulated: true),
+        .swift("Libraries/LockstepCollectives", ["Lockstep"]),
         .swift("Libraries/LockstepCoordination", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift("Libraries/LockstepShards", ["Lockstep", "LockstepCollections", .deque, .logging]),
         .swift(
-            "Libraries/LockstepByzantine", ["Lockstep", "LockstepNetwork", "LockstepCrypto", .logging, .nioCore, .nioPosix],
-            isSimulated: true),
+            "Libraries/LockstepByzantine",
+            ["Lockstep", "LockstepNetwork", "LockstepCrypto", .logging, .nioCore, .nioPosix]),
         .systemLibrary(name: "CRocksDB", path: "Sources/Libraries/CRocksDB", providers: [.apt(["librocksdb-dev"])]),
         .swift(
             "Libraries/LockstepStorage",
             ["CLockstep", "CRocksDB", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepShards"]),
         .swift("Libraries/LockstepProcesses", ["CLockstep", "LockstepLog"]),
         .c("Libraries/CLockstepTesting"),
-        .swift(
-            "Libraries/LockstepTesting",
-            ["CLockstepTesting", "Lockstep", "LockstepProcesses", "LockstepShards", .logging],
-            isSimulated: true),
+        .swift("Libraries/LockstepCoreTesting", ["CLockstepTesting", "Lockstep", "LockstepProcesses", .logging]),
+        .swift("Libraries/LockstepTesting", ["Lockstep", "LockstepCoreTesting", "LockstepShards"]),
 
         // Services: the store, streams, files and pipelines, each with the port that other programs use.
-        // Optimized in strict builds too, because its tests use up the budgets of scripts. The libraries are static, so that all
-        // nodes of one build run the same Lua.
+        // Lua's glue is optimized in the tests' build too, because the tests use up the budgets of scripts. The libraries are
+        // static, so that all nodes of one build run the same Lua.
         .c(
             "Services/CLockstepLua", settings: isStrict ? [.unsafeFlags(["-O2"])] : [],
             libraries: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a"]),
@@ -287,7 +288,8 @@ let package = Package(
         .swift(
             "Operations/LockstepSettings",
             ["Lockstep", "LockstepFabric", "LockstepMirror", "LockstepMonitoring", .configuration]),
-        .swift("Operations/LockstepCertificates", ["LockstepCluster", "LockstepFabric", "CLibcrypto", "LockstepCrypto"]),
+        .swift(
+            "Operations/LockstepCertificates", ["LockstepCluster", "LockstepFabric", "CLibcrypto", "LockstepCrypto"]),
         .swift(
             "Operations/LockstepMirror", ["CLockstep", "Lockstep", "LockstepLog", "LockstepNetwork", .deque, .logging]),
         .swift(
@@ -317,26 +319,27 @@ let package = Package(
             ]),
 
         // Lab: what only the developers of Lockstep need.
-        .swift("Lab/LockstepModels", ["LockstepTesting"], isSimulated: true),
+        .swift("Lab/LockstepModels", ["LockstepCoreTesting"]),
         .swift(
             "Lab/LockstepSimulation",
             [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives",
                 "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepModels", "LockstepProtocol",
                 "LockstepShards",
-                "LockstepTesting", .deque, .logging,
-            ], isSimulated: true),
+                "LockstepCoreTesting", .deque, .logging,
+            ]),
         .swift(
             "Lab/LockstepFleet",
             [
                 "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepFabric", "LockstepModels",
-                "LockstepTesting",
+                "LockstepCoreTesting",
                 .logging,
             ]),
         .program(
             "Lab/LockstepDemo",
             [
-                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepMonitoring", "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepMonitoring",
+                "LockstepCoreTesting",
                 .argumentParser, .logging,
             ]),
         .swift(
@@ -345,121 +348,114 @@ let package = Package(
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
                 "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepFabric", "LockstepFleet",
                 "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings", "LockstepShards",
-                "LockstepStreams", "LockstepTesting", .argumentParser, .deque, .logging,
+                "LockstepStreams", "LockstepCoreTesting", .argumentParser, .deque, .logging,
             ]),
         .program(
             "Lab/LockstepLab",
             [
                 "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
-                "LockstepShards", "LockstepSimulation", "LockstepTesting", .argumentParser,
+                "LockstepShards", "LockstepSimulation", "LockstepCoreTesting", .argumentParser,
             ]),
         .program("Lab/LockstepShelf", ["LockstepSettings", "LockstepStorage", .logging]),
         .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
-        // Tests.
+        // Tests. A target has at most about 4,000 lines, because a changed declaration recompiles all of it. `Lockstep` stands for
+        // all layers of the core.
+        .tests("Core/LockstepFixtures", ["Lockstep", "LockstepCoreTesting", .logging]),
+        .tests("Core/LockstepActorTests", ["LockstepFixtures", .logging]),
+        .tests("Core/LockstepCallTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepCatalogueTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepClientTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepCollectionsTests", ["Lockstep", "LockstepCoreTesting"]),
+        .tests("Core/LockstepControlPlaneTests", ["LockstepFixtures", .logging]),
+        .tests("Core/LockstepDurabilityTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepEncodingTests", ["LockstepFixtures"]),
         .tests(
             "Core/LockstepFabricTests",
-            [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepNetwork", "LockstepTesting",
-                .nioCore, .nioEmbedded, .nioPosix, .nioSSL,
-            ]),
-        .tests(
-            "Core/LockstepProtocolTests",
-            ["Lockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepSimulation", "LockstepTesting"],
-            exclude: ["Transcripts"]),
-        .tests(
-            "Core/LockstepTests",
-            [
-                "CLockstep", "Lockstep", "LockstepBase", "LockstepCertificates", "LockstepCluster", "LockstepControl",
-                "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepMonitoring", "LockstepNetwork",
-                "LockstepProtocol", "LockstepServiceLifecycle", "LockstepSimulation", "LockstepTesting",
-                .instrumentation, .logging, .metrics, .metricsTestKit, .nioCore, .nioPosix, .serviceLifecycle,
-            ]),
+            ["Lockstep", "LockstepCertificates", "LockstepCoreTesting", .nioCore, .nioEmbedded, .nioPosix, .nioSSL]),
         .tests(
             "Core/LockstepMacrosTests",
             [
-                "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
-                "LockstepFiles", "LockstepKafka", "LockstepPipelines", "LockstepRedis", "LockstepSettings",
-                "LockstepShards", "LockstepStorage", "LockstepStore", "LockstepStreams", "LockstepTesting",
+                "Lockstep", "LockstepByzantine", "LockstepCollectives", "LockstepCoordination", "LockstepFiles",
+                "LockstepKafka", "LockstepPipelines", "LockstepRedis", "LockstepSettings", "LockstepShards",
+                "LockstepStorage", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ], exclude: ["Fixtures"]),
         .tests(
-            "Libraries/LockstepCoordinationTests",
+            "Core/LockstepNodeTests",
             [
-                "Lockstep", "LockstepControl", "LockstepCoordination", "LockstepEngine", "LockstepLog",
-                "LockstepModels", "LockstepSimulation", "LockstepTesting",
+                "LockstepFixtures", "LockstepMonitoring", "LockstepServiceLifecycle", .instrumentation, .logging,
+                .metrics, .metricsTestKit, .nioCore, .nioPosix, .serviceLifecycle,
             ]),
+        .tests("Core/LockstepPollingTests", ["LockstepFixtures", .logging]),
         .tests(
-            "Core/LockstepCollectionsTests",
-            ["Lockstep", "LockstepBase", "LockstepCollections", "LockstepEngine", "LockstepLog", "LockstepTesting"]),
-        .tests(
-            "Libraries/LockstepCollectivesTests",
-            ["Lockstep", "LockstepCollectives", "LockstepSimulation", "LockstepTesting"]),
-        .tests(
-            "Libraries/LockstepShardsTests",
-            [
-                "Lockstep", "LockstepBase", "LockstepControl", "LockstepEngine", "LockstepLog", "LockstepShards",
-                "LockstepSimulation", "LockstepTesting", .deque, .logging,
-            ]),
+            "Core/LockstepProtocolTests", ["Lockstep", "LockstepCoreTesting", "LockstepSimulation"],
+            exclude: ["Transcripts"]),
+        .tests("Core/LockstepSnapshotTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepTLSTests", ["LockstepCertificates", "LockstepFixtures", .logging], exclude: ["Fixtures"]),
         .tests(
             "Libraries/LockstepByzantineTests",
-            ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting", .nioCore, .nioEmbedded]),
+            ["LockstepByzantine", "LockstepProcesses", "LockstepTesting", .nioCore, .nioEmbedded]),
+        .tests("Libraries/LockstepCollectivesTests", ["Lockstep", "LockstepCollectives", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepCoordinationTests",
+            ["Lockstep", "LockstepCoordination", "LockstepModels", "LockstepTesting"]),
+        .tests("Libraries/LockstepShardEvolutionTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
+        .tests("Libraries/LockstepShardsTests", ["Lockstep", "LockstepShards", "LockstepTesting", .deque, .logging]),
         .tests(
             "Libraries/LockstepStorageTests",
-            ["Lockstep", "LockstepLog", "LockstepProcesses", "LockstepShards", "LockstepStorage", "LockstepTesting"]),
+            ["Lockstep", "LockstepProcesses", "LockstepShards", "LockstepStorage", "LockstepTesting"]),
         .tests("Libraries/LockstepTestingTests", ["Lockstep", "LockstepModels", "LockstepShards", "LockstepTesting"]),
+        .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
+        .tests("Services/LockstepPipelinesTests", ["Lockstep", "LockstepPipelines", "LockstepTesting", .logging]),
         .tests(
             "Services/LockstepStoreTests",
             [
                 "Lockstep", "LockstepRedis", "LockstepServing", "LockstepShards", "LockstepStore", "LockstepTesting",
                 .nioCore,
-            ],
-            exclude: ["commands.txt", "dumps.txt"]),
+            ], exclude: ["commands.txt", "dumps.txt"]),
         .tests(
             "Services/LockstepStreamsTests",
             [
-                "Lockstep", "LockstepCollections", "LockstepKafka", "LockstepMonitoring", "LockstepShards",
-                "LockstepStorage",
-                "LockstepStreams",
-                "LockstepTesting",
+                "Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepShards", "LockstepStorage",
+                "LockstepStreams", "LockstepTesting",
             ]),
-        .tests("Services/LockstepFilesTests", ["Lockstep", "LockstepFiles", "LockstepTesting"]),
-        .tests(
-            "Services/LockstepPipelinesTests",
-            ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting", .logging]),
-        .tests(
-            "Operations/LockstepCertificatesTests", ["Lockstep", "LockstepCertificates", "LockstepNetwork", .logging],
-            exclude: ["Fixtures"]),
-        .tests("Operations/LockstepBackupTests", ["Lockstep", "LockstepBackup", "LockstepLog", "LockstepTesting"]),
-        .tests(
-            "Operations/LockstepMirrorTests",
-            [
-                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepProcesses",
-                "LockstepShards", "LockstepSimulation", "LockstepTesting", .logging,
-            ]),
-        .tests(
-            "Operations/LockstepMonitoringTests",
-            [
-                "Lockstep", "LockstepBase", "LockstepCluster", "LockstepControl", "LockstepEngine",
-                "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix,
-            ]),
+        .tests("Operations/LockstepBackupTests", ["Lockstep", "LockstepBackup", "LockstepTesting"]),
         .tests(
             "Operations/LockstepCommandTests",
             [
-                "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepControl",
-                "LockstepDemo", "LockstepEngine", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
-                "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTestSupport",
-                "LockstepTesting", .configuration,
+                "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepLab",
+                "LockstepMonitoring", "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore",
+                "LockstepTestSupport", "LockstepTesting", .configuration,
             ], exclude: ["Log/Fixtures"]),
+        .tests(
+            "Operations/LockstepMirrorTests",
+            [
+                "Lockstep", "LockstepMirror", "LockstepProcesses", "LockstepShards", "LockstepSimulation",
+                "LockstepTesting", .logging,
+            ]),
+        .tests(
+            "Operations/LockstepMonitoringTests",
+            ["Lockstep", "LockstepMonitoring", "LockstepTesting", .nioCore, .nioHTTP1, .nioPosix]),
         .tests(
             "Lab/LockstepLabTests",
             [
-                "CLockstep", "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo",
-                "LockstepFleet", "LockstepLab", "LockstepTestSupport", "LockstepTesting",
+                "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet",
+                "LockstepLab", "LockstepTestSupport", "LockstepTesting",
             ]),
+        .tests("Lab/LockstepSimulationTests", ["LockstepFixtures", "LockstepSimulation", .logging]),
+        .tests(
+            "Release/LockstepCampaignTests",
+            ["Lockstep", "LockstepByzantine", "LockstepShards", "LockstepSimulation", "LockstepTesting"]),
     ]
 )
 
-// `scripts/test --filter` names the test targets that it needs, because the package manager links all of them into one program.
-if let wanted = Context.environment["LOCKSTEP_TEST_TARGETS"]?.split(separator: ","), !wanted.isEmpty {
-    package.targets.removeAll { $0.isTest && !wanted.contains(Substring($0.name)) }
+// MARK: - The choice of tests
+//
+// The package manager links all test targets into one program. `LOCKSTEP_TEST_TARGETS` names the targets that a script needs. The
+// default leaves out `Tests/Release`, which would take hours without optimization; `scripts/check quick` runs those tests.
+
+let wantedTests = listInEnvironment("LOCKSTEP_TEST_TARGETS")
+package.targets.removeAll { target in
+    guard target.name.hasSuffix("Tests") else { return false }
+    return wantedTests.isEmpty ? target.path?.hasPrefix("Tests/Release/") == true : !wantedTests.contains(target.name)
 }

@@ -1,8 +1,8 @@
 import CLockstep
 import Glibc
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// A demonstration in which members die: about once a second one is killed with -9, and another takes its place.
 final class DemoKilling {

@@ -1,8 +1,8 @@
 import CLockstep
 import Lockstep
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// Calls the inventory from many tasks for a time, and reports the progress.
 struct DemoLoad {

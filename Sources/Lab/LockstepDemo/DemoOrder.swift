@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// One call of the demonstration.
 enum DemoOrder: Equatable {

@@ -1,6 +1,6 @@
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// A demonstration of a durable group: about once a second all members are killed with -9, and come back from their disks.
 final class DemoRestarting {

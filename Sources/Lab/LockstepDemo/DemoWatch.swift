@@ -1,6 +1,6 @@
 import Glibc
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// The parent's record of one member.
 struct DemoWatch {

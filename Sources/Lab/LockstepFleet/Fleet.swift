@@ -1,7 +1,7 @@
 import CLockstep
 import Glibc
 import LockstepConsole
-import LockstepTesting
+import LockstepCoreTesting
 
 /// Processes of one cluster that come and go while all of them make updates, and their parent's account of it.
 package final class Fleet {

@@ -1,7 +1,7 @@
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepTesting
+import LockstepCoreTesting
 
 /// A client that calls the members of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it to end after
 /// its current calls.

@@ -1,6 +1,6 @@
 import Glibc
+import LockstepCoreTesting
 import LockstepModels
-import LockstepTesting
 
 /// The calls and answers of a fleet's clients, across all members.
 struct FleetHistory {

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The parent's record of one member of its fleet.
 package struct FleetMember {

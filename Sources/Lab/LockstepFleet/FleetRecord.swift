@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepModels
-import LockstepTesting
 
 /// A call of a fleet's client, with its answers.
 struct FleetRecord {

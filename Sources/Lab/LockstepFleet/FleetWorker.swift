@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepTesting
+import LockstepCoreTesting
 import Logging
 
 /// One member of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it for its final report, SIGUSR2 to cut

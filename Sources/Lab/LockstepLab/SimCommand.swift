@@ -1,11 +1,11 @@
 import ArgumentParser
 import LockstepByzantine
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
 import LockstepProtocol
 import LockstepShards
 import LockstepSimulation
-import LockstepTesting
 
 /// `lockstep-lab sim`: runs the protocol in the deterministic simulator.
 struct SimCommand: AsyncParsableCommand {

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// A counter that is zero at first; adding returns the sum.
 package struct CounterModel: SequentialModel {

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The model of a work queue, checked item by item. An item is added once, is given to one consumer at a time, and
 /// comes back unless it is done.

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The model of a countdown latch, which opens when its count reaches zero.
 package struct LatchModel: SequentialModel {

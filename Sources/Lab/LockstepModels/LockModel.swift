@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The model of a lock or an election: one client holds it at a time, and its tokens grow.
 ///

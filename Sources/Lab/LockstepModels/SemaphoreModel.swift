@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The model of a semaphore: clients acquire and release permits, and tokens never decrease. It also models a
 /// read-write lock, where a writer takes all permits.

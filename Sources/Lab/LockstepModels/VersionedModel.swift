@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The model of registers and shared maps: each key has a value whose version grows.
 ///

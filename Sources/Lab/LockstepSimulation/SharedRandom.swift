@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The generator of a run, drawn from by everything in it.
 package final class SharedRandom {

@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepFabric
-import LockstepTesting
 
 /// The links between simulated fabrics: pushes arrive later, in order on each link.
 package final class SimulatedNetwork {

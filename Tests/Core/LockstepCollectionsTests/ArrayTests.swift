@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 import Testing
 
 @testable import LockstepCollections

@@ -1,7 +1,7 @@
 import Foundation
 import LockstepCollections
+import LockstepCoreTesting
 import LockstepLog
-import LockstepTesting
 import Testing
 
 @testable import Lockstep

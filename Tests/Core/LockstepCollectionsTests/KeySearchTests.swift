@@ -1,5 +1,5 @@
 import LockstepCollections
-import LockstepTesting
+import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep

@@ -1,5 +1,5 @@
 import Foundation
-import LockstepTesting
+import LockstepCoreTesting
 import Synchronization
 import Testing
 

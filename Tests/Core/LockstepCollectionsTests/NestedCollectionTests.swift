@@ -1,6 +1,6 @@
 import LockstepCollections
+import LockstepCoreTesting
 import LockstepLog
-import LockstepTesting
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
 import Lockstep
 import LockstepCollections
-import LockstepTesting
+import LockstepCoreTesting
 import Testing
 
 @Replicated

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 import NIOCore
 import NIOEmbedded
 import Testing

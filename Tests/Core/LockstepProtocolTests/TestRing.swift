@@ -1,6 +1,6 @@
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepSimulation
-import LockstepTesting
 import Testing
 
 @testable import LockstepProtocol

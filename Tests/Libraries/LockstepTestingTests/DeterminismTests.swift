@@ -99,6 +99,8 @@ struct DeterminismTests {
             try await checkDeterminism(of: { Memory(actorSystem: $0) }) { try await $0.failInTheFuture(of: today()) }
         }
         #expect(error?.description.contains("the licence has ended") == true, "\(String(describing: error))")
+        // Swift's backtracer, which prints this text, would delay the report by as long as it takes to read this program's symbols.
+        #expect(error?.description.contains("Backtracing from") == false, "\(String(describing: error))")
     }
 
     @Test("A closure that captures a variable is checked in this process, if the test asks for that")

@@ -1,11 +1,11 @@
-"""Finds the programs that tests run. LOCKSTEP_TEST_BINARIES names the folder of a build; the default is the build of the tests."""
+"""Finds the programs that tests run. LOCKSTEP_TEST_BINARIES names the folder of a build; the default is the release build."""
 
 import os
 import shutil
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-BINARIES = Path(os.environ.get("LOCKSTEP_TEST_BINARIES") or ROOT / ".build-strict/debug").absolute()
+BINARIES = Path(os.environ.get("LOCKSTEP_TEST_BINARIES") or ROOT / ".build-release/release").absolute()
 LOCKSTEP = BINARIES / "lockstep"
 
 

@@ -7,8 +7,6 @@ import pytest
 
 from harness.programs import ROOT
 
-pytestmark = pytest.mark.quick
-
 
 @pytest.fixture
 def report(monkeypatch):

@@ -8,8 +8,6 @@ import pytest
 
 from harness.programs import ROOT
 
-pytestmark = pytest.mark.quick
-
 
 @pytest.fixture
 def scripts(tmp_path):

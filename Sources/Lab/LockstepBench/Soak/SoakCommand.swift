@@ -1,8 +1,8 @@
 import ArgumentParser
 import Glibc
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// Injects faults into real processes for a long time, and checks that no update is lost or repeated.
 package struct SoakCommand: ParsableCommand {

@@ -1,6 +1,6 @@
 import Lockstep
 import LockstepByzantine
-import LockstepTesting
+import LockstepCoreTesting
 
 /// A machine whose replies show the order of all requests before them.
 struct OrderHash: AgreedMachine, Equatable {

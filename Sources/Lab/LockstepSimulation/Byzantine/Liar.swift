@@ -1,6 +1,6 @@
 import Lockstep
 import LockstepByzantine
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The lying parties of a simulation, which act together and read all messages. They equivocate, stay silent, replay, forge signatures and
 /// certificates, and begin views with reports of their own choice.

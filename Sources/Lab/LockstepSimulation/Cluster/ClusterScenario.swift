@@ -65,7 +65,7 @@ package struct ClusterScenario: Sendable {
     /// True if some nodes cannot decode some of the updates.
     package var mixesBuilds = false
     /// True if an event cuts one member off from all others, to test the holds of coordination.
-    var isolatesAMember = false
+    package var isolatesAMember = false
     /// The nodes that do not vote.
     package var readers: Set<Int> = []
     /// The incarnation of the first process: above those of all former clusters with the same disks.

@@ -1,6 +1,6 @@
 import Lockstep
+import LockstepCoreTesting
 import LockstepProtocol
-import LockstepTesting
 
 extension ClusterScenario {
     /// Draws a scenario with some of the faults. The run continues with the generator's remaining state.

@@ -1,7 +1,7 @@
 import CLockstep
 import Lockstep
+import LockstepCoreTesting
 import LockstepProtocol
-import LockstepTesting
 
 /// A run of a cluster of whole nodes through crashes, pauses, partitions, joins and leaves, decided by a seed alone. It
 /// uses the production engine, and compares every answer to a program with the answers to all others.

@@ -1,5 +1,5 @@
 import LockstepCollectives
-import LockstepTesting
+import LockstepCoreTesting
 
 /// One operation of a simulated team. It is also the state that a newcomer gets. Every input follows from the step and its participant,
 /// so each participant can check a result from the list of contributors.

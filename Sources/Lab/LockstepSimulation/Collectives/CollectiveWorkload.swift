@@ -1,6 +1,6 @@
 import Lockstep
 import LockstepCollectives
-import LockstepTesting
+import LockstepCoreTesting
 import Synchronization
 
 /// Programs that make one collective operation after the other, and join their team again whenever they are out of it.

@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepProtocol
-import LockstepTesting
 
 /// The users of the primitives in one simulated cluster, and the events that affect them, drawn from the seed.
 struct CoordinationScenario: Sendable {
@@ -91,7 +91,7 @@ struct CoordinationScenario: Sendable {
 
 extension ClusterScenario {
     /// A cluster for coordination. Its clocks go on while a node is stopped, because holders rely on them.
-    static func drawForCoordination(_ random: inout SeededRandom, faults: ClusterFaults) -> ClusterScenario {
+    package static func drawForCoordination(_ random: inout SeededRandom, faults: ClusterFaults) -> ClusterScenario {
         var scenario = draw(&random, faults: faults)
         scenario.shardSizes = [.max]
         scenario.clocksStop = false

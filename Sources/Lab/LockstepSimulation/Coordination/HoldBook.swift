@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepModels
-import LockstepTesting
 
 /// A hold that a user has, or has asked for.
 final class CoordinationHold: @unchecked Sendable {

@@ -1,6 +1,6 @@
 import LockstepCoordination
+import LockstepCoreTesting
 import LockstepModels
-import LockstepTesting
 
 /// The operations on counters and versioned values, to be checked against their guarantees.
 final class ValueBook {

@@ -1,7 +1,7 @@
 import Lockstep
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
-import LockstepTesting
 
 /// The disks of one simulated cluster: the time that accesses take, and the faults that strike at an access.
 ///

@@ -1,6 +1,6 @@
 import Lockstep
+import LockstepCoreTesting
 import LockstepLog
-import LockstepTesting
 
 /// The intact contents of a simulated directory, as a node would find them at its start.
 struct DirectoryContents: CustomStringConvertible {

@@ -1,5 +1,5 @@
 import Lockstep
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The part of a durable simulation that stays the same through all restarts, drawn from the seed.
 struct DurableSetup: CustomStringConvertible {

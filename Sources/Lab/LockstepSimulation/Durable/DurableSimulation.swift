@@ -1,8 +1,8 @@
 import CLockstep
 import Lockstep
+import LockstepCoreTesting
 import LockstepLog
 import LockstepProtocol
-import LockstepTesting
 
 /// A run of a durable group through several clusters that follow each other on the same disks, decided by a seed alone.
 ///

@@ -1,8 +1,8 @@
 import CLockstep
 import Lockstep
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
-import LockstepTesting
 
 /// A run of a busy cluster with a fault that lasts, decided by a seed alone.
 ///

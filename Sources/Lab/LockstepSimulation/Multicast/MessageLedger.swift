@@ -1,5 +1,5 @@
 import Glibc
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The messages that the members of one group have sent: the reference for checking deliveries.
 package struct MessageLedger {

@@ -1,6 +1,6 @@
+import LockstepCoreTesting
 import LockstepFabric
 import LockstepProtocol
-import LockstepTesting
 
 extension Scenario {
     /// Draws a scenario. The run continues with the generator's remaining state.

@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepProtocol
-import LockstepTesting
 
 /// A run of the ordered multicast under everything that its fabric may do to it, decided by a seed alone.
 ///

@@ -1,7 +1,7 @@
 import CLockstep
 import Lockstep
+import LockstepCoreTesting
 import LockstepProtocol
-import LockstepTesting
 
 /// A run of hosts with a durable group that no operator looks after, decided by a seed alone.
 ///

@@ -1,7 +1,7 @@
 import CLockstep
+import LockstepCoreTesting
 import LockstepProtocol
 import LockstepShards
-import LockstepTesting
 
 /// A run of a sharded actor through every fault, while it is resized and its replicas are balanced, decided by a seed alone.
 ///

@@ -1,6 +1,6 @@
+import LockstepCoreTesting
 import LockstepProtocol
 import LockstepShards
-import LockstepTesting
 
 /// Programs that call a ``KeyedChronicle`` by key and resize it, while its replicas are balanced. The book outlives the cluster.
 ///

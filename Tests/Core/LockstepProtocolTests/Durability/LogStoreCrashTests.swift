@@ -1,7 +1,7 @@
 import Lockstep
+import LockstepCoreTesting
 import LockstepLog
 import LockstepSimulation
-import LockstepTesting
 import Testing
 
 @Suite("A log on a simulated disk")

@@ -1,7 +1,7 @@
 import Lockstep
+import LockstepCoreTesting
 import LockstepLog
 import LockstepSimulation
-import LockstepTesting
 import Testing
 
 @Suite("Groups that share segments")

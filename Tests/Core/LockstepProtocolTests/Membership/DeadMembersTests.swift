@@ -7,9 +7,6 @@ import Testing
 /// Rules that only matter if members fail at certain moments of one decision: here the rows are written by hand.
 @Suite("View decisions with dead members")
 struct DeadMembersTests {
-    /// The rules that are tested here, and not by a seed.
-    static let rules = ["adopt", "dead-promise", "dead-value", "half-written", "ahead", "holder"]
-
     /// The survivor, and the rows of the other members, some of which are about to die.
     private struct Cluster: ~Copyable {
         private let layout = MembershipLayout(start: 0, capacity: 256)

@@ -1,6 +1,6 @@
 import Foundation
+import LockstepCoreTesting
 import LockstepSimulation
-import LockstepTesting
 import Testing
 
 /// How views change, scenario by scenario, in words: the files in `Transcripts/`.

@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import LockstepByzantine
 import LockstepConsole
-import LockstepTesting
+import LockstepCoreTesting
 
 /// Measures Byzantine agreement beside the cost of its signatures, and beside a durable update.
 struct ByzantineCommand: AsyncParsableCommand {

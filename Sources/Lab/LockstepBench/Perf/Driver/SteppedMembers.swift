@@ -1,8 +1,8 @@
 import Foundation
 import Lockstep
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// The member processes of a measurement, which their parent starts, follows step by step, and always ends.
 ///

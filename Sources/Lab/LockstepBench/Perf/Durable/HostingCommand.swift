@@ -1,7 +1,7 @@
 import ArgumentParser
 import Lockstep
 import LockstepConsole
-import LockstepTesting
+import LockstepCoreTesting
 
 /// Measures how the cost of hosting durable groups grows with their number.
 struct HostingCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
 import CLockstep
 import Glibc
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// The fate of some members in a trial.
 enum FailoverKind: String, ExpressibleByArgument, CaseIterable {

@@ -3,8 +3,8 @@ import Dispatch
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepMonitoring
-import LockstepTesting
 
 /// The use of the members' monitoring ports during a measurement.
 enum MonitoringUse: String, ExpressibleByArgument, CaseIterable {

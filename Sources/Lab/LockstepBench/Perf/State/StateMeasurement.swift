@@ -1,9 +1,9 @@
 import Glibc
 import Lockstep
 import LockstepCollections
+import LockstepCoreTesting
 import LockstepFleet
 import LockstepLog
-import LockstepTesting
 
 /// Leads three member processes through the steps of `lockstep-lab perf state`, with one kind of collection.
 struct StateMeasurement {

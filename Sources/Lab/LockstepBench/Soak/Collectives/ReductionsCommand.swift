@@ -2,8 +2,8 @@ import ArgumentParser
 import Glibc
 import LockstepCollectives
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 import Logging
 
 /// Kills participants during reductions, and checks every result that any of them has got.

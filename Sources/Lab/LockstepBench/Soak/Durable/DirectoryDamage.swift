@@ -1,8 +1,8 @@
 import Glibc
 import Lockstep
+import LockstepCoreTesting
 import LockstepFleet
 import LockstepLog
-import LockstepTesting
 
 /// Damage to the data directory of a member that does not run.
 enum DirectoryDamage: Equatable {

@@ -1,7 +1,7 @@
 import Glibc
+import LockstepCoreTesting
 import LockstepFleet
 import LockstepLog
-import LockstepTesting
 
 /// One durable cluster of a soak. Each round has a fault of some members, and then a restart of all.
 final class DurableCluster: SoakCluster {

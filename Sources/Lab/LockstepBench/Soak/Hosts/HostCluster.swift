@@ -1,8 +1,8 @@
 import CLockstep
 import Foundation
 import LockstepConsole
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// One cluster of `lockstep-lab soak --hosts`: waves of faults, after each of which the cluster must come back by itself.
 final class HostCluster: SoakCluster {

@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// The waves of one cluster. They follow from the seed alone, and not from anything that the processes do.
 struct HostPlan {

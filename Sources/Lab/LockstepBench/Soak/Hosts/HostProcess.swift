@@ -1,5 +1,5 @@
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// The soak's record of one process of a member or a client.
 final class HostProcess {

@@ -1,7 +1,7 @@
 import Glibc
 import Lockstep
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// The cluster of `lockstep-lab soak --rolling`. Each round restarts every member in turn, and no call may fail.
 final class RollingCluster: SoakCluster {

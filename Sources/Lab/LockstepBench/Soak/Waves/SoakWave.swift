@@ -1,4 +1,4 @@
-import LockstepTesting
+import LockstepCoreTesting
 
 /// Events that hit the members of a fleet at about the same time, drawn from a seed.
 struct SoakWave: Equatable {

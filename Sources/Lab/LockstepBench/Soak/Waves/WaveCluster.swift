@@ -1,6 +1,6 @@
 import Glibc
+import LockstepCoreTesting
 import LockstepFleet
-import LockstepTesting
 
 /// One cluster of the plain soak. Each round is a wave of kills, stops, leaves and joins.
 final class WaveCluster: SoakCluster {

@@ -1,0 +1,218 @@
+import Distributed
+import Foundation
+import LockstepCoreTesting
+import LockstepLog
+import Synchronization
+import Testing
+
+@testable import Lockstep
+@testable import LockstepControl
+@testable import LockstepFixtures
+
+/// The way in which the actors of this process fail. It is set only in child processes, so the test's own can run every update.
+private let fault = Mutex<Fault?>(nil)
+
+private enum Fault: Codable {
+    case trap, abort, recursion, kill
+
+    static func occur() {
+        func descend(_ depth: Int) -> Int { depth < 0 ? 0 : descend(depth + 1) ^ depth.hashValue }
+        switch fault.withLock({ $0 }) {
+        case .trap: fatalError("planted")
+        case .abort: Foundation.abort()
+        case .recursion: print(descend(0))
+        case .kill: raise(SIGKILL)
+        case nil: break
+        }
+    }
+}
+
+/// Remembers the versions of the updates that it has run.
+@Replicated
+private distributed actor Brittle {
+    private var versions: [UInt64] = []
+
+    distributed func add(fails: Bool) {
+        if fails { Fault.occur() }
+        versions.append(context.version)
+    }
+
+    distributed func failLater() { after(.milliseconds(1)).add(fails: true) }
+
+    @Query distributed func all() -> [UInt64] { versions }
+}
+
+@Replicated
+private distributed actor Watcher: ViewAware {
+    private var heard: UInt64 = 0
+
+    func viewChanged(_ view: GroupView) {
+        Fault.occur()
+        heard += 1
+    }
+
+    /// Returns the number of versions that it has not heard of.
+    @Query distributed func missed() -> UInt64 { context.version - heard }
+}
+
+@Suite("Updates that crash the members of a durable group", .onOwnThreads, .timeLimit(.minutes(2)))
+struct PoisonProcessTests {
+    @Test("An update that crashed all members blocks the restart until one directory skips it for all")
+    func skipReachesAll() async throws {
+        try await DurableCluster.with { cluster in
+            await withDiscardingTaskGroup { tasks in
+                for node in ["a", "b", "c"] {
+                    tasks.addTask {
+                        await cluster.runChild(Child(node: node, expecting: 3, work: node == "a" ? .call : .wait))
+                    }
+                }
+            }
+            for node in try await cluster.start("abc", configure: { $0.diskTimeout = .milliseconds(50) }) {
+                let error = await #expect(throws: LockstepError.self) { try await node.hostBrittle() }
+                #expect(error?.code == .poisoned)
+                #expect(error?.message.contains("\"add(fails:)\", version 2 of \"brittle\"") == true)
+            }
+            await cluster.crash()
+            try cluster.skip(2, at: "b")
+            var groups = try await cluster.startBrittle(on: "bac")
+            try await groups[0].add(fails: false)
+            groups += try await cluster.startBrittle(on: "d")
+            for group in groups { #expect(try await group.all() == [1, 3]) }
+            await cluster.crash()
+            for group in try await cluster.startBrittle(on: "abcd") { #expect(try await group.all() == [1, 3]) }
+        }
+    }
+
+    @Test(
+        "A crash note keeps the same build from hosting the group until the note is deleted",
+        arguments: [Fault.trap, .abort, .recursion])
+    fileprivate func sameBuild(fault: Fault) async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(fault: fault))
+            let node = try await cluster.start("a")[0]
+            let error = try await #require(throws: LockstepError.self) { try await node.hostBrittle() }
+            let note = try #require(error.message.split(separator: "\"").last { $0.contains("/crash-") })
+            try FileManager.default.removeItem(atPath: String(note))
+            #expect(try await node.hostBrittle().all() == [1, 2])
+        }
+    }
+
+    @Test("Another build runs the update that crashed the former one")
+    func otherBuild() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child())
+            let brittle = try await cluster.start("a")[0].hostBrittle(build: 1)
+            #expect(try await brittle.all() == [1, 2])
+            #expect(try !cluster.files(of: "a").keys.contains { $0.lastPathComponent.hasPrefix("crash-") })
+        }
+    }
+
+    @Test("A kill in the middle of an update does not stop the next start")
+    func killed() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(fault: .kill))
+            #expect(await code { try cluster.skip(2, at: "a") } == .invalidConfiguration)
+            let brittle = try await cluster.startBrittle(on: "a")[0]
+            #expect(try await brittle.all() == [1, 2])
+        }
+    }
+
+    @Test(
+        "A member that crashed alone rejoins the others with the update, even if told to skip it",
+        arguments: [false, true])
+    func crashedAlone(skips: Bool) async throws {
+        try await DurableCluster.with { cluster in
+            let others = try await cluster.startBrittle(on: "bc")
+            #expect(try await others[0].all() == [])
+            await cluster.runChild(Child(expecting: 2))
+            #expect(try await others[0].all() == [1, 2])
+            if skips { try cluster.skip(2, at: "a") }
+            #expect(try await cluster.startBrittle(on: "a")[0].all() == [1, 2])
+        }
+    }
+
+    @Test("A skipped timer does not run again")
+    func timer() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(work: .timer))
+            try cluster.skip(2, at: "a")
+            let brittle = try await cluster.startBrittle(on: "a")[0]
+            try await brittle.add(fails: false)
+            #expect(try await brittle.group.status().timers == 0)
+            #expect(try await brittle.all() == [3])
+        }
+    }
+
+    @Test("A crash in viewChanged can be skipped")
+    func viewChanged() async throws {
+        try await DurableCluster.with { cluster in
+            #expect(try await cluster.start("a")[0].hostWatcher().missed() == 0)
+            await cluster.crash()
+            let version = try cluster.history(of: "brittle", at: "a").end.version + 1
+            await cluster.runChild(Child(work: .watch))
+            let error = await #expect(throws: LockstepError.self) { try await cluster.start("a")[0].hostWatcher() }
+            #expect(error?.message.contains("\"viewChanged(_:)\", version \(version) ") == true)
+            await cluster.crash()
+            try cluster.skip(version, at: "a")
+            #expect(try await cluster.start("a")[0].hostWatcher().missed() == 1)
+        }
+    }
+}
+
+/// A member in another process, which its fault ends.
+private struct Child: Codable {
+    enum Work: Codable { case call, timer, watch, wait }
+
+    var node = "a"
+    var expecting = 1
+    var fault = Fault.trap
+    var work = Work.call
+}
+
+private func live(as child: Child, in cluster: String) async throws {
+    fault.withLock { $0 = child.fault }
+    let node = try await Node.join(
+        DurableCluster(name: cluster).configuration(of: child.node, expecting: child.expecting))
+    switch child.work {
+    case .call:
+        let brittle = try await node.hostBrittle()
+        for fails in [false, true] { try await brittle.add(fails: fails) }
+    case .timer: try await node.hostBrittle().failLater()
+    case .watch: _ = try await node.hostWatcher()
+    case .wait: _ = try await node.hostBrittle()
+    }
+    try await Task.sleep(for: .seconds(60))
+    exit(EXIT_SUCCESS)
+}
+
+extension Node {
+    fileprivate func hostBrittle(build: UInt64? = nil) async throws -> Brittle.Handle {
+        var options = DurableCluster.options
+        options.build = build
+        return try await host("brittle", options: options) { Brittle(actorSystem: $0) }
+    }
+
+    fileprivate func hostWatcher() async throws -> Watcher.Handle {
+        try await host("brittle", options: DurableCluster.options) { Watcher(actorSystem: $0) }
+    }
+}
+
+extension DurableCluster {
+    fileprivate func runChild(_ child: Child) async {
+        _ = await Task(executorPreference: OwnThreads()) { [name] in
+            await #expect(processExitsWith: .failure) { [child = child as Child, name = name as String] in
+                try await live(as: child, in: name)
+            }
+        }.value
+    }
+
+    fileprivate func startBrittle(on names: String) async throws -> [Brittle.Handle] {
+        var handles: [Brittle.Handle] = []
+        for node in try await start(names) { handles.append(try await node.hostBrittle()) }
+        return handles
+    }
+
+    fileprivate func skip(_ version: UInt64, at node: String) throws {
+        try Poison.skip(version: version, of: "brittle", on: LocalDisk(directory(of: node)), isForced: false)
+    }
+}

@@ -1,0 +1,65 @@
+import LockstepLog
+import Testing
+
+@testable import Lockstep
+@testable import LockstepEngine
+@testable import LockstepFixtures
+
+@Suite("A skipped update runs on all replicas or on none", .timeLimit(.minutes(2)))
+struct SkipTests {
+    /// Crashes three members, of which only "c" has a snapshot of the three updates, and lets "a" skip the second.
+    private func withSkip(_ body: (DurableCluster) async throws -> Void) async throws {
+        try await DurableCluster.with { cluster in
+            let diaries = try await cluster.startDiary(on: "abc")
+            try await diaries[0].add(1..<4)
+            try await diaries[2].group.takeSnapshot()
+            await cluster.crash()
+            try skip(2, in: cluster.directory(of: "a"))
+            try await body(cluster)
+        }
+    }
+
+    private func skip(_ version: UInt64, in directory: String) throws {
+        try Poison.skip(version: version, of: "diary", on: LocalDisk(directory), isForced: true)
+    }
+
+    @Test("Skipping a version that is in a snapshot or missing from the log is refused")
+    func refused() async throws {
+        try await withSkip { cluster in
+            let before = try cluster.files(of: "c")
+            for version: UInt64 in [3, 4] {
+                #expect(await code { try skip(version, in: cluster.directory(of: "c")) } == .invalidConfiguration)
+            }
+            #expect(try cluster.files(of: "c") == before)
+        }
+    }
+
+    @Test("A skip is dropped if the snapshot of another member has the update")
+    func dropped() async throws {
+        try await withSkip { cluster in
+            for diary in try await cluster.startDiary(on: "abc") { #expect(try await diary.all() == [1, 2, 3]) }
+            try await cluster.lines.wait(for: "a skip is dropped")
+        }
+    }
+
+    @Test("A late member whose snapshot has a skipped update gets the state of the others")
+    func repaired() async throws {
+        try await withSkip { cluster in
+            for diary in try await cluster.startDiary(on: "ab") { #expect(try await diary.all() == [1, 3]) }
+            #expect(try await cluster.startDiary(on: "c")[0].all() == [1, 3])
+        }
+    }
+
+    @Test("A request to skip an update lapses when the group recovers without the directory that has it")
+    func lapses() {
+        func offer(endingIn term: UInt64, _ skips: LogSkips = LogSkips()) -> LogOffer {
+            var end = LogPosition()
+            end.term = term
+            end.index = 10
+            return LogOffer(vote: Vote(), end: end, isDamaged: false, acceptsLoss: false, skips: skips)
+        }
+        let asking = offer(endingIn: 1, LogSkips([LogEntryID(term: 1, index: 5)], term: 2))
+        #expect(DurableEntry.chooseSkipped(among: [asking, offer(endingIn: 2)]) == asking.skips.entries)
+        #expect(DurableEntry.chooseSkipped(among: [asking, offer(endingIn: 3)]).isEmpty)
+    }
+}

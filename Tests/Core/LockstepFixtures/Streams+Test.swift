@@ -1,0 +1,34 @@
+import LockstepNetwork
+
+@testable import Lockstep
+@testable import LockstepControl
+
+extension StreamCaller {
+    /// Connects without the name of a cluster.
+    static func test(_ security: StreamSecurity = .plaintext) throws -> StreamCaller {
+        StreamCaller(network: TCPNetwork(), security: security)
+    }
+}
+
+extension StreamEndpoint {
+    /// The next connection that comes in.
+    func takeVisitor() async throws -> any StreamSocket {
+        while true {
+            if let stream = visitors.takeAll().first { return stream.socket }
+            try await Task.sleep(for: .milliseconds(1))
+        }
+    }
+}
+
+extension StreamSocket {
+    /// The next message, nil at the end.
+    func next() async -> [UInt8]? {
+        while true {
+            switch receive() {
+            case .message(let bytes, _): return bytes
+            case .closed, .tooLong: return nil
+            case .nothing: try? await Task.sleep(for: .milliseconds(1))
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import LockstepLog
+import LockstepProtocol
+import Synchronization
+import Testing
+
+@testable import Lockstep
+@testable import LockstepEngine
+@testable import LockstepFixtures
+
+/// Blocks at each message until the latch opens.
+private final class Recorder: MessageRunner {
+    func discardState() {}
+    func requestBallots(for poll: AuditPoll) {}
+    func saveEvidence(because reason: String) {}
+
+    private let latch: Latch
+    private let positions: Positions
+    let updates: UInt64 = 0
+    var skippedEntries: Set<LogEntryID> = []
+
+    init(_ latch: Latch, _ positions: Positions) {
+        self.latch = latch
+        self.positions = positions
+    }
+
+    func run(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
+        latch.pass()
+        positions.all.withLock { $0.append(message.position) }
+    }
+
+    func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {}
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry], within slice: ReplaySlice?) -> UInt64 { 0 }
+
+    func captureLogged() -> LoggedState { LoggedState(.init(updates: 0, level: 1, view: nil), StateWriter().finish()) }
+
+    func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
+
+    func checkReplay() {}
+    var leasedState: LeasedState? { nil }
+    func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? { nil }
+    func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {}
+    func endReplay(executed: [UInt64]) {}
+
+    func enter(_ history: HistoryID) {}
+
+    func holdResults() {}
+    func showResults() {}
+    func answer(_ queries: [OutgoingQuery]) {}
+}
+
+private final class Positions: Sendable {
+    let all = Mutex<[UInt64]>([])
+    let roomsTold = Atomic<Int>(0)
+}
+
+@Suite("Dedicated threads", .timeLimit(.minutes(1)))
+struct DedicatedThreadTests {
+    private func message(_ position: UInt64, _ byteCount: Int) -> DedicatedThread.Message {
+        DedicatedThread.Message(
+            kept: KeptMessage(sender: 0, position: position, payload: Array(repeating: 0, count: byteCount)),
+            waiting: nil)
+    }
+
+    private func makeThread(_ latch: Latch, _ positions: Positions, backlogMax: Int) throws -> DedicatedThread {
+        let thread = DedicatedThread(backlogMax: backlogMax) { positions.roomsTold.wrappingAdd(1, ordering: .relaxed) }
+        try thread.start()
+        thread.host { Recorder(latch, positions) }
+        return thread
+    }
+
+    /// Waits until everything before has run.
+    private func settle(_ thread: DedicatedThread) async {
+        await withCheckedContinuation { done in thread.inspect { _ in done.resume() } }
+    }
+
+    @Test("A full backlog signals once when it has room again")
+    func isFullAtItsBoundAndTellsWhenThereIsRoomAgain() async throws {
+        let latch = Latch.named(#function)
+        let positions = Positions()
+        let thread = try makeThread(latch, positions, backlogMax: 300)
+        thread.put(message(0, 36))
+        await latch.waitForArrivals(1)
+        // The first is not in the backlog any more.
+        #expect(thread.room() == 300)
+        for position in 1...3 { #expect(thread.put(message(UInt64(position), 36)) == 100) }
+        #expect(thread.room() == nil)
+        #expect(positions.roomsTold.load(ordering: .relaxed) == 0)
+        latch.open()
+        await settle(thread)
+        #expect(positions.roomsTold.load(ordering: .relaxed) == 1)
+        #expect(thread.room() == 300)
+        #expect(positions.all.withLock { $0 } == [0, 1, 2, 3])
+        thread.end()
+    }
+
+    @Test("An ended thread drops its backlog and still answers inspections")
+    func endedThreadDropsItsBacklog() async throws {
+        let latch = Latch.named(#function)
+        let positions = Positions()
+        let thread = try makeThread(latch, positions, backlogMax: 300)
+        for position in 0..<3 { thread.put(message(UInt64(position), 0)) }
+        await latch.waitForArrivals(1)
+        thread.end()
+        thread.put(message(3, 0))
+        latch.open()
+        await settle(thread)
+        #expect(positions.all.withLock { $0 } == [0])
+        let isGone = await withCheckedContinuation { answer in thread.inspect { answer.resume(returning: $0 == nil) } }
+        #expect(isGone)
+    }
+
+    @Test("A dedicated thread is released after it ends")
+    func keepsNothingAliveAfterItsEnd() async throws {
+        weak var weakThread: DedicatedThread?
+        do {
+            let thread = try makeThread(Latch.named(#function), Positions(), backlogMax: 300)
+            weakThread = thread
+            thread.end()
+        }
+        while weakThread != nil { await Task.yield() }
+    }
+}
