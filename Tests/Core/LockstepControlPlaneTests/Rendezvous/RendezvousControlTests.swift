@@ -3,6 +3,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepControl
+@testable import LockstepFixtures
 
 @Suite("Mesh events during the rendezvous")
 struct RendezvousControlTests {
