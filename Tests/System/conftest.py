@@ -87,6 +87,16 @@ def option(pytestconfig):
 
 
 @pytest.fixture
+def size(option):
+    """Returns a function that returns an option of the command line, or else a short size. `scripts/check --long` takes the long size."""
+
+    def read(name, *, short, long):
+        return option(name, long if os.environ.get("LOCKSTEP_LONG") == "1" else short)
+
+    return read
+
+
+@pytest.fixture
 def processes(request):
     """The processes and the clusters that end with the test. They see its failure, as in a `with` block, and then show their logs."""
     stack = Processes()

@@ -63,6 +63,7 @@ def test_the_commands_take_the_cluster_and_the_directory_from_the_settings(proce
     assert 'No node of a cluster "another"' in result.stderr
 
 
+@pytest.mark.tls
 def test_silent_connections_leave_the_log_its_descriptors_and_are_closed(secure_store):
     process, port = secure_store
     with connect_securely(port) as client, contextlib.ExitStack() as sockets:
@@ -77,6 +78,7 @@ def test_silent_connections_leave_the_log_its_descriptors_and_are_closed(secure_
         assert client.recv(100) == b"+OK\r\n"
 
 
+@pytest.mark.tls
 def test_the_port_takes_a_renewed_certificate(secure_store):
     def certificate():
         with connect_securely(secure_store[1]) as connection:

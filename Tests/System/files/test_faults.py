@@ -23,7 +23,7 @@ def error_of(function, *arguments):
     return failure.value.errno
 
 
-def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster, option):
+def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster, size):
     """Each mount writes rising numbers to a file of its own, which two readers on each mount read. The sample runs beside them."""
     cluster = cluster("--files-history=64MiB")
     mounts = [cluster.mount(), cluster.mount()]
@@ -58,7 +58,7 @@ def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster, op
         work = [pool.submit(write, own) for own in range(2)]
         work += [pool.submit(read, mount, own) for mount, own in itertools.product(mounts * 2, range(2))]
         try:
-            for victims in [[0], [1], [0, 1, 2], [2]] * option("rounds", 1):
+            for victims in [[0], [1], [0, 1, 2], [2]] * size("rounds", short=1, long=10):
                 cluster.store.kill(*victims)
                 cluster.store.start_all()
                 goal = [number + 5 for number in begun]
@@ -72,12 +72,12 @@ def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster, op
     assert (saver.poll(), loader.poll()) == (None, None)
 
 
-def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once(cluster, option):
+def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once(cluster, size):
     cluster = cluster()
     reader = cluster.mount()
     writer = cluster.mount()
     (writer / "0").touch()
-    for number in range(3 * option("rounds", 1)):
+    for number in range(3 * size("rounds", short=1, long=10)):
         old = str(number)
         new = str(number + 1)
         # The reader gets its leases after a second without changes.

@@ -236,15 +236,15 @@ class Transfers(threading.Thread):
         assert balances == list(expected.values())
 
 
-def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes(option):
-    keys = option("keys", 1_000_000)
+def test_a_planned_promotion_has_all_data_after_a_killed_mirror_and_resizes(size):
+    keys = size("keys", short=100_000, long=1_000_000)
     with Region("--shards=4", fence="witness") as region:
         client = region.connect(0)
         data = Data()
         data.write_strings(client, keys)
         data.write_containers(client, "early")
-        for size in (3, 17, 40):
-            data.write_value(client, f"early-{size}", size * MIB)
+        for mebibytes in (3, 17, 40):
+            data.write_value(client, f"early-{mebibytes}", mebibytes * MIB)
         region.save()
         transfers = Transfers(region.connect(1))
 

@@ -236,10 +236,10 @@ def audit_payments(shop, paid):
     assert shop.ask("GET", "/revenue") == {"revenue": sum(bills.values())}
 
 
-def test_the_totals_stay_exact_through_kills_resizes_and_an_upgrade(tmp_path, processes, option):
+def test_the_totals_stay_exact_through_kills_resizes_and_an_upgrade(tmp_path, processes, size):
     shop = Shop(tmp_path, processes)
     customers = Customers(shop)
-    count = option("carts", 1_000_000)
+    count = size("carts", short=100_000, long=1_000_000)
     processes.push(lambda failure, *_: failure and print_log_ends(tmp_path))
     shop.start(*NAMES)
     for item in ITEMS:

@@ -34,9 +34,9 @@ def watch(cluster, loads, seconds):
         assert count_updates(cluster) > updates, "The cluster runs no updates."
 
 
-def test_full_load_demotes_no_member(processes, option):
+def test_full_load_demotes_no_member(processes, size):
     require("redis-benchmark")
     cluster = processes.enter_context(StoreCluster())
     loads = [start_load(processes, node, load) for node, load in zip(cluster.nodes, LOADS, strict=True)]
-    watch(cluster, loads, 60 * option("minutes", 1))
+    watch(cluster, loads, 60 * size("minutes", short=0.25, long=1))
     print(f"No member was demoted or excluded in {count_updates(cluster)} updates.")

@@ -153,6 +153,6 @@ class Soak:
         self.cluster.wait_until_serving(self.cluster.nodes)
 
 
-def test_soak_of_lasting_faults_and_kills(option):
+def test_soak_of_lasting_faults_and_kills(option, size):
     with StoreCluster() as cluster:
-        Soak(cluster, option("seed", 1)).run(60 * option("minutes", 3))
+        Soak(cluster, option("seed", 1)).run(60 * size("minutes", short=0.5, long=3))

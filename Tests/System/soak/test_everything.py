@@ -207,9 +207,9 @@ def check_for_leaks(samples):
         assert later <= 1.25 * earlier + 16, f"The peak of {name} has grown from {earlier} to {later}."
 
 
-def test_every_load_goes_on_after_every_fault(option, tmp_path):
+def test_every_load_goes_on_after_every_fault(option, size, tmp_path):
     # The threads of the loads never end, and use relative paths. So the test never leaves this folder.
     os.chdir(tmp_path)
     print(f"The logs are in {tmp_path}.")
     with Region() as region:
-        Soak(region, option("seed", 1)).run(60 * option("minutes", 5))
+        Soak(region, option("seed", 1)).run(60 * size("minutes", short=1, long=5))

@@ -82,14 +82,14 @@ def count_records(store, compared_from):
 
 @pytest.mark.root
 @pytest.mark.isolated
-def test_power_cuts_lose_no_key_no_record_and_no_byte_of_a_file(processes, tmp_path, option):
+def test_power_cuts_lose_no_key_no_record_and_no_byte_of_a_file(processes, tmp_path, size):
     store = DiskStore()
     processes.callback(store.folder.rmdir)
     processes.callback(lambda: store.kill(*store.processes))
     run("mkfs.ext4 -q", tmp_path / "image", "20G")
     file = tmp_path / "mount/pieces"
     file.parent.mkdir()
-    rounds = option("rounds", 100)
+    rounds = size("rounds", short=10, long=100)
     answered_keys = answered_pieces = answered_records = pieces = records = 0
     for turn in range(rounds + 1):
         run("mount -o loop", tmp_path / "image", store.folder)

@@ -18,8 +18,8 @@ from harness.waiting import repeating, until
 from storage.disk_store import CONTAINER, EACH, MB, DiskStore, file_bytes, noise
 
 
-def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(option):
-    share = option("keys", 170_000) // EACH
+def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(size):
+    share = size("keys", short=17_000, long=170_000) // EACH
     with DiskStore() as store:
         for megabytes in [range(share // 10), range(share // 10, share)]:
             for write in [store.write_records, store.write_files, store.write_keys]:

@@ -90,8 +90,8 @@ def shelves(processes, tmp_path):
     return Shelves(processes, tmp_path)
 
 
-def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shelves, tmp_path, pytestconfig):
-    keys = pytestconfig.getoption("keys") or 5 * 10**9 // ROW
+def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(shelves, tmp_path, size):
+    keys = size("keys", short=5 * 10**8 // ROW, long=5 * 10**9 // ROW)
     shelves.start()
     for first, end in [(0, keys // 10), (keys // 10, keys)]:
         shelves.ask("a", "add", first, end, ROW)
@@ -214,11 +214,11 @@ def renew_until_the_end(shelves, name, keys):
 
 @pytest.mark.root
 @pytest.mark.isolated
-def test_power_cuts_lose_no_answered_update_and_repeat_none(shelves, tmp_path, pytestconfig):
+def test_power_cuts_lose_no_answered_update_and_repeat_none(shelves, tmp_path, size):
     keys = 3000
     run("mkfs.ext4 -q", tmp_path / "image", "4G")
     answered = 0
-    for turn in range((pytestconfig.getoption("rounds") or 100) + 1):
+    for turn in range(size("rounds", short=10, long=100) + 1):
         run("mount -o loop", tmp_path / "image", shelves.data)
         shelves.start()
         assert shelves.check(keys) >= answered

@@ -137,7 +137,7 @@ def disturb(store, clients, draw, faults):
         pytest.param(StoreOnHosts, 3, 45, 3, id="partitions", marks=pytest.mark.isolated),
     ],
 )
-def test_the_history_is_linearizable_under_faults(kind, shards, seconds, seed, option, tmp_path):
+def test_the_history_is_linearizable_under_faults(kind, shards, seconds, seed, option, size, tmp_path):
     shards = option("shards", shards)
     draw = random.Random(option("seed", seed))
     faults = ["kill", "kill", "stop", "kill two", "kill all"]
@@ -149,7 +149,7 @@ def test_the_history_is_linearizable_under_faults(kind, shards, seconds, seed, o
     with kind(f"--shards={shards}") as store:
         clients = Clients(store)
         caused = collections.Counter()
-        deadline = time.monotonic() + option("seconds", seconds)
+        deadline = time.monotonic() + size("seconds", short=15, long=seconds)
         while time.monotonic() < deadline:
             time.sleep(draw.uniform(0.2, 1))
             caused[disturb(store, clients, draw, faults)] += 1

@@ -172,7 +172,7 @@ def resized(cluster, node, shards):
 
 
 @pytest.mark.isolated
-def test_reads_and_transactions_are_linearizable(option):
+def test_reads_and_transactions_are_linearizable(option, size):
     draw = random.Random(option("seed", 1))
     checker = Checker()
     with SteppedCluster() as cluster:
@@ -186,7 +186,7 @@ def test_reads_and_transactions_are_linearizable(option):
             lambda node: stepped_clock(cluster, node, draw.choice([-3600, 3600])),
             lambda node: faults.cut_between(node, node.others[0]),
         ]
-        deadline = time.monotonic() + option("seconds", 60)
+        deadline = time.monotonic() + size("seconds", short=15, long=60)
         with clients(cluster, checker):
             while time.monotonic() < deadline:
                 for trouble in troubles:

@@ -83,11 +83,11 @@ class Comparison:
 
 @pytest.mark.parametrize(("shards", "count", "seed"), [(1, 50_000, 1), (4, 20_000, 2)], ids=["one_shard", "four_shards"])
 @pytest.mark.parametrize("storage", [[], ["--on-disk"]], ids=["memory", "disk"])
-def test_the_store_and_valkey_give_the_same_replies(shards, storage, count, seed, valkey, option):
+def test_the_store_and_valkey_give_the_same_replies(shards, storage, count, seed, valkey, option, size):
     shards = option("shards", shards)
     generator = Generator(option("seed", seed))
     with Store(f"--shards={shards}", *storage) as store:
         comparison = Comparison(store.connect(1), valkey, has_shards=shards > 1)
-        for _ in range(option("commands", count)):
+        for _ in range(size("commands", short=count // 10, long=count)):
             comparison.run(generator.command())
     assert not comparison.differences, "\n".join(comparison.differences)

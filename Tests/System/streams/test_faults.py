@@ -177,7 +177,7 @@ def records():
     logging.disable(logging.NOTSET)
 
 
-def test_each_record_is_stored_once_and_consumed_although_nodes_fail(records, option):
+def test_each_record_is_stored_once_and_consumed_although_nodes_fail(records, option, size):
     def start_at_each_node(*clients):
         return [start(client, address, records) for client, address in zip(clients, store.brokers, strict=True)]
 
@@ -189,7 +189,7 @@ def test_each_record_is_stored_once_and_consumed_although_nodes_fail(records, op
         until(lambda: len(records.counts) == 6 or records.errors, "all consumers read")
 
         caused = collections.Counter()
-        deadline = time.monotonic() + option("seconds", 60)
+        deadline = time.monotonic() + size("seconds", short=15, long=60)
         while time.monotonic() < deadline:
             time.sleep(draw.uniform(0.5, 3))
             caused[disturb(store, draw)] += 1

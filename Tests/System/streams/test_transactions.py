@@ -139,7 +139,7 @@ def test_the_checker_finds_each_kind_of_anomaly():
     assert list(found) == ["lost", "repeated", "aborted", "torn", "reordered", "read otherwise"]
 
 
-def test_no_read_is_lost_repeated_aborted_or_torn(option):
+def test_no_read_is_lost_repeated_aborted_or_torn(option, size):
     draw = random.Random(option("seed", 1))
     outcomes = {}
     seen = []
@@ -158,7 +158,7 @@ def test_no_read_is_lost_repeated_aborted_or_torn(option):
         with contextlib.ExitStack() as writing:
             for writer in writers:
                 writing.enter_context(repeating(writer.step, pause=0.005))
-            for fault in range(option("rounds", 300)):
+            for fault in range(size("rounds", short=30, long=300)):
                 begun = len(outcomes)
                 until(lambda begun=begun: len(outcomes) > begun + 5, f"the writers go on before fault {fault}")
                 if fault % 10 == 0:
