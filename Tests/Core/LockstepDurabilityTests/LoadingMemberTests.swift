@@ -23,17 +23,6 @@ distributed actor Pedometer {
     distributed func step() { noteStep() }
 }
 
-/// An actor whose update runs as an entry of Lockstep 0.1.0, and so meets a full outbox only halfway.
-@Replicated
-distributed actor FormerMailer {
-    typealias Effect = Int
-
-    distributed func send(_ count: Int) {
-        actorSystem.runsFormerLog = true
-        for number in 0..<count { perform(number) }
-    }
-}
-
 @Suite("A member that loads a durable group", .timeLimit(.minutes(2)))
 struct LoadingMemberTests {
     private func host(on node: Node) async throws -> Turnstile.Handle {
@@ -126,28 +115,6 @@ struct LoadingMemberTests {
             let diaries = [try await hostDiary(on: nodes[0]), try await hostDiary(on: nodes[1])]
             #expect(await code { _ = try await hostDiary(on: nodes[2]) } == .storageFailed)
             #expect(try await diaries[0].add(1) == 1)
-        }
-    }
-
-    @Test("A log of Lockstep 0.1.0 is refused only if it has met a full outbox", arguments: [false, true])
-    func formerLog(metLimit: Bool) async throws {
-        try await DurableCluster.with { cluster in
-            func start() async throws -> FormerMailer.Handle {
-                try await cluster.start("a")[0].host(
-                    "mailer", options: DurableCluster.options,
-                    performing: { _, _ in try await Task.sleep(for: .seconds(600)) },
-                    { FormerMailer(actorSystem: $0) })
-            }
-            let mailer = try await start()
-            try await mailer.send(metLimit ? Outbox.effectsMax : 1)
-            #expect(await code { try await mailer.send(1) } == (metLimit ? .outboxFull : nil))
-            await cluster.crash()
-            do {
-                try await start().send(0)
-                #expect(!metLimit)
-            } catch {
-                #expect(metLimit && "\(error)".contains("met a full outbox"), "\(error)")
-            }
         }
     }
 

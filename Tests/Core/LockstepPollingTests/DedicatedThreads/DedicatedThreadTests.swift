@@ -35,7 +35,6 @@ private final class Recorder: MessageRunner {
 
     func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
 
-    func checkReplay() {}
     var leasedState: LeasedState? { nil }
     func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? { nil }
     func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {}

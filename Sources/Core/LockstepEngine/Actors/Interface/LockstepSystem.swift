@@ -69,8 +69,6 @@ public final class LockstepSystem: DistributedActorSystem {
         var protocolMethods: Set<UInt32> = []
         var skipError: LockstepError?
         var isReplaying = false
-        var runsFormerLog = false
-        var formerVersionAtLimit: UInt64?
         /// The replicas of the group, and this node's place among them.
         var replicas: [ClusterView.Member]
         var place: Int
@@ -318,19 +316,6 @@ public final class LockstepSystem: DistributedActorSystem {
         return running.value.effects.count(of: work, heldCalls: heldCalls)
     }
 
-    /// True while the replica runs entries of Lockstep 0.1.0, in which a request at a limit threw in the middle of its method.
-    var runsFormerLog: Bool {
-        get { running.value.runsFormerLog }
-        set { running.value.runsFormerLog = newValue }
-    }
-
-    /// The last of those entries that has met a limit outside ``checkingLimits(_:)``.
-    var formerVersionAtLimit: UInt64? { running.value.formerVersionAtLimit }
-
-    private func noteLimit() {
-        if runsFormerLog, !running.value.isCheckingLimits { running.value.formerVersionAtLimit = version }
-    }
-
     /// Returns the error with which a method that may leave `work` is refused; nil if the method may run.
     ///
     /// - Parameter isDueTimer: True for a timer that can stay pending. A timer that has waited for its keys in a shard cannot.
@@ -338,13 +323,12 @@ public final class LockstepSystem: DistributedActorSystem {
         let count = count(of: work)
         if case .timer = origin {
             // Only timers that run make room for timers.
-            let canWait = isDueTimer && work != .timers && !runsFormerLog
+            let canWait = isDueTimer && work != .timers
             guard canWait, count >= work.limitOfTimers else { return nil }
             running.value.awaitedRoom = work
             return work.refusal(at: count)
         }
         guard count >= work.limit else { return nil }
-        noteLimit()
         return work.refusal(at: count)
     }
 
@@ -374,7 +358,6 @@ public final class LockstepSystem: DistributedActorSystem {
     package func checkRoom(for work: DeferredWork) throws(LockstepError) {
         checkMayLeave()
         let count = count(of: work)
-        if count >= work.limit { noteLimit() }
         let isCheckingLimits = running.value.isCheckingLimits
         let bound = isCheckingLimits ? work.limit : work.limitOfUnseenRequests
         if count < bound { return }

@@ -96,7 +96,6 @@ extension ActorReplica: RunnerHost {
             history.value = CallHistory()
         }
         loggedView = view
-        system.runsFormerLog = view.refusesEarly == nil
         if let history = view.history { enter(history) }
         enter(view.view(of: system.incarnation), view.replicas, at: view.level)
     }
@@ -123,17 +122,6 @@ extension ActorReplica: RunnerHost {
                 if let view = state.header.view { replica.enter(view) }
             }
         }
-    }
-
-    package func checkReplay() throws {
-        guard let version = system.formerVersionAtLimit else { return }
-        throw LockstepError(
-            .incompatible,
-            """
-            Version \(version) of "\(system.group)" met a full outbox under Lockstep 0.1.0, and would now have another result. To load \
-            the group, restore the backup, call `group.takeSnapshot()` on each member with the former build, and upgrade again. \
-            To read its past, ask for a version after a later snapshot.
-            """)
     }
 
     package func endReplay(executed: [UInt64]) {

@@ -185,7 +185,6 @@ private struct Loader: Sendable {
             waitForLast = BlockingThread.begin { replay(record, then: $0) }
         }
         try waitForLast()
-        try onRunner { try $0.checkReplay() }
     }
 
     /// Runs a record. If the actor runs on the poller, each turn of the poller runs one slice of the record.

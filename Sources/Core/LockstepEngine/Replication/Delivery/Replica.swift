@@ -199,9 +199,6 @@ package protocol MessageRunner: ReplicaState, EffectRunner {
     /// - Returns: A closure that decodes the state on any thread. Its result puts that state in place, on the actor's thread.
     func beginReplay(from state: LoggedState) throws -> @Sendable () throws -> @Sendable () -> Void
 
-    /// Throws if the replay may have had another result than the updates had when they were new.
-    func checkReplay() throws
-
     /// Ends a replay. `executed` counts the messages of each replica in the present view.
     func endReplay(executed: [UInt64])
 }

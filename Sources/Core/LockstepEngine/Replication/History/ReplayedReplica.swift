@@ -60,7 +60,6 @@ final class ReplayedReplica {
         }
         runner.run(record, [], within: nil)
         position = record.end
-        try runner.checkReplay()
     }
 
     func hash() -> StateHasher { runner.captureHash()() }

@@ -11,8 +11,6 @@ package struct LoggedView: Sendable, Codable {
     /// The incarnations that have left or died. Any other that is gone counts as silent.
     let left: [UInt64]
     let failed: [UInt64]
-    /// True if a full outbox refuses a method before the method runs; nil in the logs of Lockstep 0.1.0.
-    let refusesEarly: Bool?
 
     package struct Member: Sendable, Codable {
         package let name: String
@@ -43,7 +41,6 @@ package struct LoggedView: Sendable, Codable {
         number = view.number
         self.level = level
         self.history = history
-        refusesEarly = true
         members = view.members.map { Member($0, isReplica: replicas.contains($0)) }
         left = view.change?.left.map(\.incarnation) ?? []
         failed = view.change?.failed.map(\.incarnation) ?? []
