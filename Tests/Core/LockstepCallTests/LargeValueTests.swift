@@ -37,7 +37,7 @@ struct LargeValueTests {
     }
 
     private func partBytes(of vault: Vault.Handle) async throws -> Int {
-        try await vault.group.channel.onReplica { $0.resources.first { $0.kind == .parts }?.used ?? -1 }
+        try await vault.group.channel.onActor { $0.resources.first { $0.kind == .parts }?.used ?? -1 } ?? -1
     }
 
     @Test("An argument and a result of 100 MB need no setting, on a member or in a client")

@@ -1,4 +1,3 @@
-import LockstepLog
 import LockstepProtocol
 import Synchronization
 import Testing
@@ -8,15 +7,10 @@ import Testing
 @testable import LockstepFixtures
 
 /// Blocks at each message until the latch opens.
-private final class Recorder: MessageRunner {
-    func discardState() {}
-    func requestBallots(for poll: AuditPoll) {}
-    func saveEvidence(because reason: String) {}
-
+private final class Recorder: MessageRunner, ReplicaState {
+    let figures = ReplicaFigures()
     private let latch: Latch
     private let positions: Positions
-    let updates: UInt64 = 0
-    var skippedEntries: Set<LogEntryID> = []
 
     init(_ latch: Latch, _ positions: Positions) {
         self.latch = latch
@@ -27,24 +21,6 @@ private final class Recorder: MessageRunner {
         latch.pass()
         positions.all.withLock { $0.append(message.position) }
     }
-
-    func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {}
-    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry], within slice: ReplaySlice?) -> UInt64 { 0 }
-
-    func captureLogged() -> LoggedState { LoggedState(.init(updates: 0, level: 1, view: nil), StateWriter().finish()) }
-
-    func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
-
-    var leasedState: LeasedState? { nil }
-    func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? { nil }
-    func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {}
-    func endReplay(executed: [UInt64]) {}
-
-    func enter(_ history: HistoryID) {}
-
-    func holdResults() {}
-    func showResults() {}
-    func answer(_ queries: [OutgoingQuery]) {}
 }
 
 private final class Positions: Sendable {
@@ -63,7 +39,7 @@ struct DedicatedThreadTests {
     private func makeThread(_ latch: Latch, _ positions: Positions, backlogMax: Int) throws -> DedicatedThread {
         let thread = DedicatedThread(backlogMax: backlogMax) { positions.roomsTold.wrappingAdd(1, ordering: .relaxed) }
         try thread.start()
-        thread.host { Recorder(latch, positions) }
+        thread.hostMessages { Recorder(latch, positions) }
         return thread
     }
 

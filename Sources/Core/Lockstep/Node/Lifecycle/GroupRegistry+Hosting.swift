@@ -42,21 +42,20 @@ extension GroupRegistry {
             ) { [scope = references.scope] effect, id in
                 try await perform(try scope.value(in: effect), id)
             }
-            let replica: @Sendable () -> ActorReplica<Replica> = { [self, logger] in
+            let replica: @Sendable () -> ActorRunner = { [self, logger] in
                 let poller = channel.queue.poller
                 let driver = EffectDriver(
                     queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller),
                     loggedArguments: channel.loggedArguments)
                 // The progress of a dedicated thread is not watched.
                 let progress = thread == nil ? poller.progress : PollerProgress()
-                let replica = ActorReplica(
-                    first, channel.queue, driver, options: options, progress: progress, logger: logger
+                return ActorRunner(
+                    first, channel.queue, driver, options: options, progress: progress, logger: logger,
+                    crashNote: log?.crashNote,
+                    evidence: options.savesEvidence ? EvidenceFile(of: group, configuration) : nil
                 ) {
                     try self.make(channel.queue, thread, channel.schema, make)
                 }
-                replica.crashNote = log?.crashNote
-                if options.savesEvidence { replica.evidence = EvidenceFile(of: group, configuration) }
-                return replica
             }
             if let log {
                 let past = PastReplicas(
@@ -101,23 +100,23 @@ extension GroupRegistry {
         let schema = ActorSchema(type: "raw bytes, order of \(order)", methods: [])
         let channel = try reserve(group, schema: schema, of: nil, options: options, placement: placement)
         try await publish(channel) {
-            try await channel.open(delivery: order == .total ? .total : .senders) { RawReplica(make()) }
+            try await channel.open(delivery: order == .total ? .total : .senders) { RawReplica(make()).makeFeatures() }
         }
         return channel
     }
 
     /// Opens a group whose replica runs on a dedicated thread, or on the poller if there is none.
-    private func open<Replica: ReplicatedActor>(
+    private func open(
         _ channel: CallChannel, _ thread: DedicatedThread?, _ log: GroupLog?,
-        _ replica: @escaping @Sendable () -> ActorReplica<Replica>
+        _ replica: @escaping @Sendable () -> ActorRunner
     ) async throws {
         try thread?.start()
         do {
             try await channel.open {
                 let runner: any RunnerHost =
                     if let thread { ThreadedReplica(thread, channel.queue, replica) } else { replica() }
-                guard let log else { return runner }
-                return DurableReplica(runner, log, channel.queue)
+                guard let log else { return runner.makeFeatures() }
+                return DurableReplica(runner, log, channel.queue).makeFeatures()
             }
         } catch {
             thread?.end()
@@ -145,14 +144,14 @@ extension GroupRegistry {
                 "The group \"\(group)\" is durable, and this node has no `dataDirectory`. Set it in the node's configuration."
             )
         }
-        let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
+        let state = first.inIsolationOfItsMaker(InstanceState<Replica>.capture(of:))
         let wasDecoded = node.decodedGroups.withLock { $0.remove(group) != nil }
         let log = try await NodeLog.read(within: node.loadTimeout) {
             let log = try GroupLog(
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
                 signing: channel.options.signing, in: node
             ) {
-                if !wasDecoded { try ActorReplica<Replica>.read($0.open(), into: makeAnother()) }
+                if !wasDecoded { try InstanceState<Replica>.read($0.open(), into: makeAnother()) }
             }
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log
@@ -179,7 +178,7 @@ extension GroupRegistry {
             var reader = node.store.reader(of: group.name, sharingReads: GroupLog.pause)
             var check = ReleaseCheck(CallCheck(schema, after: [former]), of: group, against: stored)
             return try check.verify(&reader) {
-                try ActorReplica<Replica>.read($0.open(), into: make(LockstepSystem(self, hosting: group)))
+                try InstanceState<Replica>.read($0.open(), into: make(LockstepSystem(self, hosting: group)))
             }
         }
         _ = node.decodedGroups.withLock { $0.insert(group) }
@@ -196,7 +195,7 @@ extension GroupRegistry {
             ) { _, _ in }
             let driver = EffectDriver(queue: queue, worker: worker, tasks: pollers.executor(of: queue.poller))
             let instance: @Sendable () throws -> Replica = { try self.make(queue, thread, schema, make) }
-            return ActorReplica(
+            return ActorRunner(
                 try instance(), queue, driver, options: GroupOptions(), progress: PollerProgress(), logger: logger,
                 make: instance)
         }

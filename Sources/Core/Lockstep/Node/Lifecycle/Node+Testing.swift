@@ -31,8 +31,8 @@ extension Node {
         var dues = [Timestamp]()
         var effects = 0
         for channel in registry.hosted where await channel.state == .active {
-            // A replica that has just ended has no work.
-            guard let work = try? await channel.onReplica({ ($0.replanTimers(), $0.effects.outbox) }) else { continue }
+            // A raw group has no work, and neither has a replica that has just ended.
+            guard let work = try? await channel.onActor({ ($0.replanTimers(), $0.effectCounts.outbox) }) else { continue }
             effects += work.1
             guard let due = work.0 else { continue }
             dues.append(due)

@@ -183,7 +183,7 @@ final class GroupSurvey: Sendable {
         let delayedBy = engine.value.isActive && !engine.value.hasFailed ? engine.value.slowMembers(at: now()) : []
         let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
         let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
-        let buffer = replica.bufferUse
+        let buffer = engine.value.features.buffer?.bufferUse
         // A dedicated thread and a log work on without a turn.
         let isApart = buffer != nil || engine.value.durable != nil
         engine.value.restingView = groupState == .active && delayedBy.isEmpty && !isApart ? loop.view.number : nil
@@ -201,7 +201,7 @@ final class GroupSurvey: Sendable {
         guard isFree else { return }
         replica.inspect { [self] replica in
             let figures = replica?.figures ?? ReplicaFigures()
-            let resources = replica?.resources ?? []
+            let resources = (replica as? any ActorReplicaState)?.resources ?? []
             state.withLock { state in
                 state.groups[shard]?.replica = figures
                 if isApart {

@@ -106,7 +106,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 
     /// Returns the error that kept this node's replica from being rebuilt from a snapshot, if any.
     package func restoringFailure() async throws -> (any Error)? {
-        try await channel.onReplica { $0.restoringFailure }
+        try await channel.onReplica { ($0 as? any ActorReplicaState)?.restoringFailure }
     }
 
     /// Sets whether this member runs the group's effects.

@@ -169,5 +169,9 @@ package final class RawReplica<Receiver: RawReceiver>: Replica, ReplicaState {
         return (false, try core.next { _ in false }.isMoreLeft)
     }
 
-    package var updates: UInt64 { count.value }
+    package var figures: ReplicaFigures { ReplicaFigures(updates: count.value, calls: count.value) }
+
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { body(self) }
+
+    package func makeFeatures() -> ReplicaFeatures { ReplicaFeatures(self) }
 }

@@ -11,12 +11,12 @@ extension ActorReplica {
             do {
                 try note(header.content(of: payload), pending, on: actor)
             } catch {
-                pending?.fail(Self.unreadable)
+                pending?.fail(LockstepError.unreadableCall)
             }
         } else if let id = ClientCallID(header.baggage(in: payload)) {
             run(id, header, payload, pending, on: actor)
         } else {
-            pending?.fail(Self.unreadable)
+            pending?.fail(LockstepError.unreadableCall)
         }
     }
 
@@ -39,7 +39,7 @@ extension ActorReplica {
             }
             defer { if let former { system.context.restoreCaller(of: former) } }
             let baggage = header.baggage(in: payload).dropFirst(ClientCallID.size)
-            let answer = execute(header, payload, nil, tracedBy: baggage, on: actor)
+            let answer = instance.execute(header, payload, nil, tracedBy: baggage, on: actor)
             outcome = EncodedOutcome(answer ?? .success([]))
             system.withEffects { $0.sessions.note(outcome, of: id) }
         case .known(let known): outcome = known

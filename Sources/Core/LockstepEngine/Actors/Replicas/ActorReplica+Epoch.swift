@@ -3,72 +3,83 @@ import LockstepProtocol
 
 // A replica from one view to the next, and from one node to another.
 extension ActorReplica {
-    package var hasState: Bool { true }
-
-    package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
-        if let epoch {
-            history.value.note(epoch.view, epoch.replicas, counts.value)
-            history.value.begin(view)
-            let present = Set(replicas.map(\.incarnation))
-            audit.value.onceEqual.subtract(epoch.replicas.filter { !present.contains($0.incarnation) }.map(\.name))
-        }
-        epoch = (view, replicas, level)
-        readParts = PartialMessages()
-        counts.value.executed = Array(repeating: 0, count: replicas.count)
-        counts.value.skipped = []
-        counts.value.shown = counts.value.executed
-        audit.value.pollRequests = [:]
-        system.enter(view, replicas, at: level)
+    func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
+        enter(view, replicas, at: level, continuing: true)
     }
 
-    package func enter(_ history: HistoryID) { system.enter(history) }
+    /// Begins a view with `replicas`, which all support `level`.
+    ///
+    /// - Parameter continuing: False if the view does not follow the replica's last view, as in a new term of a durable group.
+    func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int, continuing: Bool) {
+        var gone: [String] = []
+        if continuing, let previous = instance.epoch {
+            history.value.note(previous.view, previous.replicas, counts.value)
+            history.value.begin(view)
+            let present = Set(replicas.map(\.incarnation))
+            gone = previous.replicas.filter { !present.contains($0.incarnation) }.map(\.name)
+        } else {
+            history.value = CallHistory()
+        }
+        counts.value.executed = Array(repeating: 0, count: replicas.count)
+        counts.value.skipped = []
+        audit.beginView(without: gone)
+        answers.beginView()
+        canary.beginView(replicaCount: replicas.count)
+        instance.enter(view, replicas, at: level)
+    }
 
-    package func note(_ change: GroupView) {
+    func begin(_ view: ClusterView, _ part: GroupPart) {
+        if let history = part.history { system.enter(history) }
+        enter(view, part.members, at: part.level)
+        if let change = part.change { note(change) }
+    }
+
+    /// Tells the actor of the view that has begun, if it is ``ViewAware``.
+    func note(_ change: GroupView) {
         system.begin(change)
         (actor as? any ViewAware)?.note(change)
         system.end()
-        nonisolated(unsafe) let replica = self
-        actor.inIsolation { replica.noteChange(on: $0) }
+        instance.noteChange()
     }
 
-    package func outcome(of call: MessageID, isOver: Bool) -> CallOutcome {
+    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome {
         guard !system.isReplaying else { return .unknown }
         switch history.value.trace(call) {
         case .ended(let outcome):
             return outcome
         case .goesOn(let call):
-            guard let epoch, call.view == epoch.view.number,
+            guard let epoch = instance.epoch, call.view == epoch.view.number,
                 let place = epoch.replicas.firstIndex(where: { $0.rank == call.rank && $0.incarnation == call.sender })
             else { return .unknown }
             if counts.value.skipped.contains(where: { $0 == (place, call.number) }) { return .notExecuted }
-            let executed = counts.value.isHeld ? counts.value.shown : counts.value.executed
-            if executed[place] > call.number { return .executed }
+            if canary.shownCount(of: place) > call.number { return .executed }
             return isOver ? .unknown : .pending
         }
     }
 
-    package func takeSnapshot() throws -> ReplicaSnapshot {
-        ReplicaSnapshot(updates: updates, executed: counts.value.executed, state: .captured(captureState()))
+    func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
+        let state = instance.captureState()
+        body(.success(ReplicaSnapshot(updates: updates, executed: counts.value.executed, state: .captured(state))))
     }
 
-    package func restore(from snapshot: ReplicaSnapshot) throws {
-        let other = try makeAnother()
-        try Self.read(snapshot, into: other)
+    func restore(from snapshot: ReplicaSnapshot) throws {
+        let other = try instance.makeAnother()
+        try InstanceState<Actor>.read(snapshot, into: other)
         take(other, with: snapshot)
     }
 
     /// Decodes the state on another thread, so that the poller keeps receiving: all members wait for its receipts.
-    package func restore(
+    func restore(
         from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
         // The new instance is not shared until it is decoded, and this replica is touched on the poller only.
         nonisolated(unsafe) let replica = self
         let poller = queue.poller
         do {
-            let other = try makeAnother()
+            let other = try instance.makeAnother()
             // A user's types may block while they are decoded, which the threads of Swift's pool must not.
             BlockingThread.run(named: "lockstep-state") {
-                let result = Result { try Self.read(snapshot, into: other) }
+                let result = Result { try InstanceState<Actor>.read(snapshot, into: other) }
                 poller.run { _ in
                     if case .success = result { replica.take(other, with: snapshot) }
                     done(result)
@@ -80,17 +91,24 @@ extension ActorReplica {
     }
 
     private func take(_ other: Actor, with snapshot: ReplicaSnapshot) {
-        use(other)
-        // This replica has not run the messages of the views in which it waited.
-        history.value = CallHistory()
-        queue.changes.begin(after: system.lastCursor)
+        instance.use(other)
         counts.value.updates = snapshot.updates
         for place in counts.value.executed.indices where place < snapshot.executed.count {
             counts.value.executed[place] = snapshot.executed[place]
         }
-        audit.value.forgetHashes(upTo: updates)
-        // A task may have waited through a refill.
-        nonisolated(unsafe) let replica = self
-        actor.inIsolation { replica.noteChange(on: $0) }
+        noteReplacedState()
     }
+
+    /// Continues from a state that was transferred or replayed.
+    func noteReplacedState() {
+        // The replica has not run all messages of the earlier views, so it cannot tell the outcomes of their calls. A log lacks the
+        // messages that changed nothing.
+        history.value = CallHistory()
+        audit.forgetHashes()
+        queue.changes.begin(after: system.lastCursor)
+        // A task may have waited through a refill or a recovery, for an update that the new state contains.
+        instance.noteChange()
+    }
+
+    func discardState() { instance.discardState() }
 }

@@ -1,12 +1,24 @@
 import LockstepFabric
 
+// The values that the status, the monitoring and the tests read between two updates.
 extension ActorReplica {
-    package var figures: ReplicaFigures {
+    func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { body(self) }
+
+    func captureHash() -> @Sendable () -> StateHasher { audit.captureHash() }
+
+    var effectCounts: (timers: Int, outbox: Int) { system.withEffects { ($0.timers.count, $0.outbox.count) } }
+
+    func replanTimers() -> Timestamp? {
+        system.planTimers()
+        return system.withEffects { $0.timers.earliest }
+    }
+
+    var figures: ReplicaFigures {
         ReplicaFigures(
             updates: updates, calls: updates + UInt64(metrics.totals.value.batched), entries: entryCount,
             queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
-            divergence: divergence,
-            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [],
+            divergence: audit.divergence,
+            locks: (actor as? any LockReporting)?.readLocks(among: instance.epoch?.view.members ?? []) ?? [],
             gauges: ((actor as? any GaugeReporting)?.readGauges() ?? []) + [system.database?.gauges].compactMap(\.self))
     }
 
@@ -18,7 +30,7 @@ extension ActorReplica {
         }
     }
 
-    package var resources: [ResourceUse] {
+    var resources: [ResourceUse] {
         system.withEffects { effects in
             [
                 ResourceUse(.timers, effects.timers.count, of: Timers.countMax),
@@ -27,8 +39,8 @@ extension ActorReplica {
                 ResourceUse(.sessionResults, effects.sessions.keptBytes, of: ClientSessions.keptBytesMax),
                 ResourceUse(
                     .parts, effects.parts.byteCount,
-                    of: (queue.parts?.limit ?? .usual).bytes * (epoch?.replicas.count ?? 1)),
-                ResourceUse(.skippedUpdates, skippedEntries.count, of: Poison.skipsMax),
+                    of: (queue.parts?.limit ?? .usual).bytes * (instance.epoch?.replicas.count ?? 1)),
+                ResourceUse(.skippedUpdates, counts.value.skippedEntries, of: Poison.skipsMax),
                 history.value.use,
             ]
         }

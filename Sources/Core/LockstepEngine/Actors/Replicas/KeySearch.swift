@@ -1,6 +1,5 @@
 import LockstepFabric
 import LockstepProtocol
-import Logging
 
 /// The search for a key at which replicas differ, after the audit has found a difference in a ``StateCollection``.
 ///
@@ -25,10 +24,11 @@ struct KeySearch {
     /// The time for which a replica keeps the captured collection.
     private static let captureLifetime = Duration.seconds(60)
 
-    fileprivate let version: UInt64
-    fileprivate let sketches: AsyncStream<KeySketch>.Continuation
+    private let version: UInt64
+    private let sketches: AsyncStream<KeySketch>.Continuation
 
-    fileprivate init(in collection: any StateCollection, named property: String, at version: UInt64, _ queue: SendQueue)
+    /// Sends the sketch of a collection, and then compares the sketches that ``add(_:of:)`` is given.
+    init(in collection: any StateCollection, named property: String, at version: UInt64, _ queue: SendQueue)
     {
         let (others, sketches) = AsyncStream.makeStream(of: KeySketch.self)
         self.version = version
@@ -51,37 +51,12 @@ struct KeySearch {
             }
         }
     }
-}
 
-extension ActorReplica {
-    /// Asks all replicas to search the first of some properties that is a collection.
-    func requestSearch(among properties: [String]) {
-        guard audit.value.search == nil, let property = properties.first(where: { collection(named: $0) != nil }) else {
-            return
-        }
-        Task { [queue] in try await queue.send(KeySearch.Step.request(property: property).message(), for: .none) }
+    /// Takes a replica's sketch, unless the sketch belongs to a search at another version.
+    func add(_ sketch: KeySketch, of version: UInt64) {
+        if version == self.version { sketches.yield(sketch) }
     }
 
-    func followSearch(_ header: CallHeader, _ message: OrderedMulticast.Message, on actor: isolated Actor) {
-        guard !system.isReplaying else { return }
-        // The search only adds a key to the report of a divergence, so a malformed step is passed over.
-        switch try? header.content(of: message.payload) as KeySearch.Step {
-        case .request(let property):
-            guard audit.value.search == nil, let collection = collection(named: property) else { return }
-            audit.value.search = KeySearch(in: collection, named: property, at: updates, queue)
-        case .sketch(let sketch, let version):
-            if let search = audit.value.search, search.version == version { search.sketches.yield(sketch) }
-        case .found(let key, let property):
-            audit.value.search?.sketches.finish()
-            guard audit.value.keys.updateValue(key, forKey: property) == nil else { return }
-            logger.error(
-                "the replicas of a group differ at a key", metadata: ["property": "\(property)", "key": "\(key)"])
-        case .vote(let poll, let properties): vote(in: poll, about: properties, on: actor)
-        case nil: break
-        }
-    }
-
-    private func collection(named name: String) -> (any StateCollection)? {
-        actor.inIsolation(Self.captureState(of:)).fields.first { $0.name == name }?.collection
-    }
+    /// Ends the search, because a replica has found a key.
+    func finish() { sketches.finish() }
 }

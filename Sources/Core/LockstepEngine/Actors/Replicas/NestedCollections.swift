@@ -12,7 +12,7 @@ package enum NestedCollections {
         let module = String(reflecting: Actor.self).prefix { $0 != "." }
         if module.hasPrefix("Lockstep"), !module.hasSuffix("Tests") { return [] }
         var places: [String] = []
-        let state = actor.inIsolationOfItsMaker(ActorReplica<Actor>.captureState(of:))
+        let state = actor.inIsolationOfItsMaker(InstanceState<Actor>.capture(of:))
         for field in state.fields where !field.name.hasPrefix("lockstep.") {
             places += nested(in: field.type).map { "\($0) in \"\(field.name)\"" }
         }

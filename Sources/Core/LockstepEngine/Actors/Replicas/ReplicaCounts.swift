@@ -7,12 +7,10 @@ struct ReplicaCounts {
     var answered = 0
     /// The messages of each replica in this view, by its place.
     var executed: [UInt64] = []
-    /// True while a canary hides the updates that it has run ahead.
-    var isHeld = false
-    /// The value of ``executed`` before the updates that the canary hides.
-    var shown: [UInt64] = []
     /// The messages of this view that all replicas have passed over, by their senders' places and their numbers.
     var skipped: [(place: Int, number: UInt64)] = []
+    /// The number of entries in the log whose methods do not run.
+    var skippedEntries = 0
 
     /// Notes that a sender's last counted message has not run.
     mutating func noteSkipped(of place: Int) { skipped.append((place, executed[place] - 1)) }

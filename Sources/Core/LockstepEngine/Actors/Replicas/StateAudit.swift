@@ -32,9 +32,6 @@ struct StateAudit {
     /// The number of times that the interval is doubled, because hashing takes too much of the time.
     private var thinning: UInt64 = 0
     private var lastHashed: Int64 = 0
-    /// The time for which the last report occupied the replica, in nanoseconds. The next one takes about as long.
-    var delay = Int64.max
-    let ofLargeState = LargeStateHash()
     /// Reports of other members on versions that this node has still to hash.
     private var early: [String: Report] = [:]
     /// The newest reports of this node, the latest last.
@@ -45,18 +42,13 @@ struct StateAudit {
     private var firstDifference: GroupStatus.Divergence?
     /// The version at which the replica was last given its state.
     private(set) var restoredVersion: UInt64 = 0
-    /// The pauses between this view's requests for a poll, by the member that differs.
-    var pollRequests: [String: RepairBackoff] = [:]
     /// The names of the present replicas whose state has been equal to this replica's state.
-    var onceEqual: Set<String> = []
-    var search: KeySearch?
+    private(set) var onceEqual: Set<String> = []
     /// A key at which the replicas differ, by the name of its collection.
-    var keys: [String: String] = [:]
+    private var keys: [String: String] = [:]
     /// The properties' names by their hashes.
     private var names: [UInt64: String] = [:]
     let leavesOut: Bool
-    /// True once the log has said that large properties are not compared.
-    var hasLeftOutProperties = false
 
     init(interval: Int, leavesOut: Bool = true) {
         self.interval = UInt64(interval)
@@ -121,6 +113,12 @@ struct StateAudit {
             member: member, versions: first...report.version, properties: properties)
         return (properties, true)
     }
+
+    /// Records a key at which the replicas differ. Returns true if it is the first such key of its property.
+    mutating func note(key: String, of property: String) -> Bool { keys.updateValue(key, forKey: property) == nil }
+
+    /// Forgets that some members, which have left the group, have had an equal state.
+    mutating func forget(_ members: [String]) { onceEqual.subtract(members) }
 
     /// Forgets the hashes of a state that was replaced.
     mutating func forgetHashes(upTo version: UInt64) {

@@ -223,6 +223,13 @@ package final class CallChannel: Sendable {
         }
     }
 
+    /// Runs `body` between two updates, on the thread of the replica. Returns nil if the group has no actor.
+    package func onActor<Value: Sendable>(_ body: @escaping @Sendable (any ActorReplicaState) -> Value) async throws
+        -> Value?
+    {
+        try await onReplica { ($0 as? any ActorReplicaState).map(body) }
+    }
+
     package func status(hashingState: Bool) async throws -> GroupStatus {
         let replica = try await onReplica { ReplicaStatus($0, hashingState: hashingState) }
         var hash: UInt64?
@@ -243,7 +250,7 @@ package final class CallChannel: Sendable {
                 (loop.hasFailed(shard: shard), loop.lacksState(shard: shard))
             }
             guard !lacksState else { return .unknown }
-            return try await onReplica { $0.outcome(of: message, isOver: isOver) }
+            return try await onActor { $0.outcome(of: message, isOver: isOver) } ?? .unknown
         case .client(let session, let sequence):
             do {
                 let record = SessionRecord.withdraw(session, sequence: sequence)
@@ -265,7 +272,7 @@ package final class CallChannel: Sendable {
 
     /// Makes the shard known to the poller, and then to the other members.
     package func open(
-        delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
+        delivery: OrderedMulticast.DeliveryOrder = .total, _ makeReplica: @escaping @Sendable () -> ReplicaFeatures
     ) async throws {
         try await clock.waitUntilCompared(deadline: deadline)
         let group = group
@@ -277,7 +284,7 @@ package final class CallChannel: Sendable {
         queue.poller.run { [repairPause = options.repairPause] loop in
             let engine = ShardEngine(
                 group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,
-                screen: screen, repairPause: repairPause, replica: replica()
+                screen: screen, repairPause: repairPause, features: makeReplica()
             )
             loop.add(engine, at: shard)
         }

@@ -560,7 +560,7 @@ package struct CatalogueState: Codable, Sendable {
 }
 
 /// A node's part in a group, from one view to the next.
-package struct GroupPart {
+package struct GroupPart: Sendable {
     /// The number that all members know its shard by.
     let shardID: Int
     /// The poller partition that carries the group's messages.

@@ -127,15 +127,15 @@ package struct Backlog {
     }
 
     /// Executes the stored messages, after the state is restored.
-    func replay(to replica: any Replica) {
+    func replay(to features: ReplicaFeatures) {
         for entry in entries {
             switch entry {
             case .view(let view, let part):
-                replica.begin(view, part)
+                features.awaitedState.begin(view, part)
             case .message(let message):
-                replica.execute(message)
+                features.awaitedState.execute(message)
             case .skipped(let message):
-                message.withMessage { replica.skip($0, nil) }
+                message.withMessage { features.requiredSkipper.skip($0, nil) }
             }
         }
     }

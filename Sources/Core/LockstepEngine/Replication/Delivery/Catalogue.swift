@@ -22,10 +22,10 @@ package struct CatalogueCopy: Sendable {
 ///
 /// Its state is a ``CatalogueState``. Its updates are totally ordered, so all members agree on which member was first,
 /// and from when on a group is active.
-package final class Catalogue: Replica, ReplicaState {
+package final class Catalogue: Replica, StatefulReplica, ReplicaState {
     private(set) var view: ClusterView
     private(set) var state: CatalogueState
-    package private(set) var updates: UInt64 = 0
+    private var updates: UInt64 = 0
     /// False on a node that has just joined, until another member has sent it the catalogue.
     var isWhole: Bool
     /// The groups that updates have changed since ``takeChangedGroups()``; nil if any group may have changed.
@@ -62,17 +62,15 @@ package final class Catalogue: Replica, ReplicaState {
         changedGroups = nil
     }
 
+    package func begin(_ view: ClusterView, _ part: GroupPart) { enter(view, part.members, at: part.level) }
+
     func takeChangedGroups() -> Set<GroupID>? { exchange(&changedGroups, with: []) }
 
-    package var hasState: Bool { true }
-
-    package func takeSnapshot() -> ReplicaSnapshot {
+    package func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
         var writer = StateWriter()
         writer.write(state, named: "groups")
-        return ReplicaSnapshot(updates: updates, executed: [], state: .captured(writer.finish()))
+        body(.success(ReplicaSnapshot(updates: updates, executed: [], state: .captured(writer.finish()))))
     }
-
-    package func restore(from snapshot: ReplicaSnapshot) throws { take(try Self.read(snapshot), with: snapshot) }
 
     /// Restores the catalogue, reading the snapshot on another thread because parts of it may not have arrived yet.
     package func restore(
@@ -99,6 +97,15 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     // MARK: - Replica
+
+    package var figures: ReplicaFigures { ReplicaFigures(updates: updates, calls: updates) }
+
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { body(self) }
+
+    // No update of the catalogue runs a user's code.
+    package func deliverShort(
+        from core: inout OrderedMulticast, own: inout OwnMessages
+    ) throws(ProtocolError) -> (hasDelivered: Bool, isMoreLeft: Bool) { (try deliver(from: &core, own: &own), false) }
 
     package func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool {
         var hasDelivered = false

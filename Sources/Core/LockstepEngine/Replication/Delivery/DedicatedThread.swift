@@ -18,7 +18,8 @@ package final class DedicatedThread: SerialExecutor {
     /// The thread that runs work now: the dedicated thread or, after it has ended, the one that adds work.
     private let thread = Atomic<UInt>(0)
     /// Touched only by the thread that runs work.
-    private nonisolated(unsafe) var replica: (any MessageRunner)?
+    private nonisolated(unsafe) var messages: (any MessageRunner)?
+    private nonisolated(unsafe) var runner: ActorRunner?
     private nonisolated(unsafe) var runningCommand: (@Sendable () -> Void)?
 
     private struct State {
@@ -75,8 +76,18 @@ package final class DedicatedThread: SerialExecutor {
     }
 
     /// Makes the replica on the dedicated thread, which it never leaves.
-    func host(_ make: @escaping @Sendable () -> any MessageRunner) {
-        add(.command { self.replica = make() })
+    func host(_ make: @escaping @Sendable () -> ActorRunner) {
+        add(
+            .command {
+                let runner = make()
+                self.runner = runner
+                self.messages = runner.replica
+            })
+    }
+
+    /// Makes a receiver of messages that has no actor, for tests. Commands are given nil.
+    func hostMessages(_ make: @escaping @Sendable () -> any MessageRunner) {
+        add(.command { self.messages = make() })
     }
 
     /// The bytes that the backlog has room for; nil if it is full.
@@ -113,18 +124,20 @@ package final class DedicatedThread: SerialExecutor {
     }
 
     /// Runs `body` between two updates; it is given nil if the replica is gone.
-    func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { command { body($0) } }
+    func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) {
+        add(.command { body(self.messages as? any ReplicaState) })
+    }
 
     /// Runs a closure that may change the replica, between two updates; it is given nil if the replica is gone.
-    package func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) {
-        add(.command { body(self.replica) })
+    package func command(_ body: @escaping @Sendable (ActorRunner?) -> Void) {
+        add(.command { body(self.runner) })
     }
 
     /// Returns the replica's state until ``takeStateBack()``; nil unless the thread has done all its work.
     func lendState() -> LeasedState? {
         guard stateLock.takeIfFree() else { return nil }
         thread.store(currentThread(), ordering: .relaxed)
-        guard state.withLock({ $0.work.isEmpty }), var lent = replica?.leasedState else {
+        guard state.withLock({ $0.work.isEmpty }), var lent = runner?.leasedReads.leasedState else {
             takeStateBack()
             return nil
         }
@@ -143,7 +156,7 @@ package final class DedicatedThread: SerialExecutor {
             state.hasEnded = true
             state.work.removeAll { if case .message = $0 { true } else { false } }
         }
-        add(.command { self.replica = nil })
+        add(.command { self.dropReplica() })
     }
 
     private func add(_ work: Work) {
@@ -169,7 +182,7 @@ package final class DedicatedThread: SerialExecutor {
         while true {
             thread.store(currentThread(), ordering: .relaxed)
             let wakes = sleeper.wakes
-            let due = replica?.driveEffects() ?? nil
+            let due = runner?.effects.driveEffects()
             switch next() {
             case .perform(let work): perform(work)
             case .sleep:
@@ -181,11 +194,16 @@ package final class DedicatedThread: SerialExecutor {
         }
     }
 
+    private func dropReplica() {
+        messages = nil
+        runner = nil
+    }
+
     /// Goes on without the replica, from within a method that can neither continue nor throw. Returns when the thread has ended, and at
     /// once on any other thread. The caller must never return to that method.
     func abandonReplica() {
         guard isOnThread else { return }
-        replica = nil
+        dropReplica()
         // Without a replica, the command fails its callers.
         let command = runningCommand
         runningCommand = nil
@@ -232,7 +250,7 @@ package final class DedicatedThread: SerialExecutor {
     private func perform(_ work: Work) {
         switch work {
         case .message(let message):
-            message.kept.withMessage { replica?.run($0, message.waiting) }
+            message.kept.withMessage { messages?.run($0, message.waiting) }
         case .command(let body):
             runningCommand = body
             body()

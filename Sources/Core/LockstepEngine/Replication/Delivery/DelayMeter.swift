@@ -101,7 +101,7 @@ final class DelayMeter {
 
     /// Returns how far a replica has done a duty; nil if the group does not wait for that replica.
     private func count(
-        _ duty: Duty, at place: Int, _ active: ThreadBound<ShardEngine.Active>, _ durable: DurableReplica?
+        _ duty: Duty, at place: Int, _ active: ThreadBound<ShardEngine.Active>, _ durable: (any LoggingReplica)?
     )
         -> UInt64?
     {

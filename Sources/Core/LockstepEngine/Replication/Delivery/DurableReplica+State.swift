@@ -4,8 +4,6 @@ import Synchronization
 
 // A durable replica always gets its state from its own disk. A member that comes back first brings that disk up to date.
 extension DurableReplica {
-    package var hasState: Bool { true }
-
     /// Loads the log that this member has offered in a recovery. New entries are logged meanwhile.
     func loadOwnLog(skipping skipped: Set<LogEntryID>) {
         let reader = log.sharingReader
@@ -25,8 +23,7 @@ extension DurableReplica {
         }
     }
 
-    /// The session of a loaded replica that lacks only entries; nil if the next state transfer must load the replica.
-    var continuedSession: LogSession? { session?.awaitsEntries.load(ordering: .relaxed) == true ? session : nil }
+    package var continuedSession: LogSession? { session?.awaitsEntries.load(ordering: .relaxed) == true ? session : nil }
 
     package func restore(
         from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void
@@ -91,8 +88,7 @@ extension DurableReplica {
 
     // MARK: - Snapshots
 
-    /// Answers a reply with the version of a snapshot that has not begun yet.
-    func requestSnapshot(_ reply: PendingReply, whole: Bool) {
+    package func requestSnapshot(_ reply: PendingReply, whole: Bool) {
         snapshotRequests.append(reply)
         nextSnapshot = max(nextSnapshot, whole ? .requestedWhole : .requested)
         snapshotIfDue()
@@ -116,7 +112,7 @@ extension DurableReplica {
         nonisolated(unsafe) let replica = self
         runner.command { [log, applied, verdict = requiredVerdict, poller = queue.poller] runner in
             guard let runner, !session.hasEnded else { return }
-            log.save(runner.captureLogged(), at: applied, because: cause, in: session, after: verdict) { failure in
+            log.save(runner.log.captureLogged(), at: applied, because: cause, in: session, after: verdict) { failure in
                 poller.run { _ in
                     guard !session.hasEnded else { return }
                     // Also after a failure, which is logged: another attempt would fail too.
@@ -152,15 +148,15 @@ private struct Loader: Sendable {
         try wait()
     }
 
-    /// Blocks until a closure has run on the actor's thread.
-    private func onRunner<Value: Sendable>(_ body: @escaping @Sendable (any MessageRunner) throws -> Value) throws
+    /// Blocks until a closure has run on the actor's thread, with the part of the replica that runs the log.
+    private func onRunner<Value: Sendable>(_ body: @escaping @Sendable (any LogRunner) throws -> Value) throws
         -> Value
     {
         let reply = PendingReply()
         try onPoller { replica, done in
             replica.runner.command { runner in
                 guard let runner else { return done(StateInterruption.hasEnded) }
-                do { reply.succeed(try body(runner)) } catch { reply.fail(error) }
+                do { reply.succeed(try body(runner.log)) } catch { reply.fail(error) }
                 done(nil)
             }
         }
@@ -193,14 +189,14 @@ private struct Loader: Sendable {
             guard !session.hasEnded else { return done(StateInterruption.isNotWanted) }
             guard let runner = replica.inlineRunner else {
                 return replica.runner.command { runner in
-                    runner?.run(record, [], within: nil)
+                    runner?.log.run(record, [], within: nil)
                     done(runner == nil ? StateInterruption.hasEnded : nil)
                 }
             }
             guard loop.replaySlice?.isOver != true else { return replay(record, then: done) }
             loop.replaySlice = loop.replaySlice ?? ReplaySlice()
             poller.progress.beginReplay()
-            let last = runner.run(record, [], within: loop.replaySlice)
+            let last = runner.log.run(record, [], within: loop.replaySlice)
             poller.progress.endShard()
             guard last < record.end.index else { return done(nil) }
             replay(record.split { $1.index <= last }.tail, then: done)

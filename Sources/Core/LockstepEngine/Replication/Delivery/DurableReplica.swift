@@ -6,9 +6,13 @@ import Synchronization
 /// The replica of a durable group, between the ordered multicast and the actor. It appends stable updates to the log, and holds them
 /// back, with all that follows them, until every holder has them on disk and, under a thin holder set, has marked them there. It
 /// lives on the poller's thread.
-package final class DurableReplica: Replica {
+package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, QueryRunner, EffectRunner {
     let runner: any RunnerHost
-    let log: GroupLog
+    /// The actor's replica if it runs on the poller; nil if it has a dedicated thread.
+    let inlineRunner: ActorRunner?
+    private let actorQueries: any QueryRunner
+    private let actorEffects: any EffectRunner
+    package let log: GroupLog
     let queue: SendQueue
     private let messages = MessageBuffer()
     private let voter: DurableVoter
@@ -31,9 +35,9 @@ package final class DurableReplica: Replica {
     /// One bit for the place of each holder; nil until the holder set is established.
     package private(set) var holders: UInt64?
     /// True if the holder set is thin, so that entries wait for their marks.
-    private(set) var awaitsMarks = false
+    package private(set) var awaitsMarks = false
     /// Whether each proposed holder has recorded its vote, by its place; empty unless the group waits for votes.
-    private(set) var hasVoted: [Int: Bool] = [:]
+    package private(set) var hasVoted: [Int: Bool] = [:]
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
     /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
@@ -88,31 +92,34 @@ package final class DurableReplica: Replica {
             }
         }
 
-        func run(on runner: any MessageRunner) {
+        func run(on runner: ActorRunner) {
             switch self {
-            case .record(let record, let callers): runner.run(record, callers, within: nil)
-            case .message(let message, let waiting): message.withMessage { runner.run($0, waiting) }
-            case .queries(let queries): runner.answer(queries)
-            case .call(let call): runner.serve(call)
-            case .runsEffects(let runsEffects): runner.setRunsEffects(runsEffects)
+            case .record(let record, let callers): runner.log.run(record, callers, within: nil)
+            case .message(let message, let waiting): message.withMessage { runner.replica.run($0, waiting) }
+            case .queries(let queries): runner.queries.answer(queries)
+            case .call(let call): runner.queries.serve(call)
+            case .runsEffects(let runsEffects): runner.effects.setRunsEffects(runsEffects)
             }
         }
     }
 
     package init(_ runner: any RunnerHost, _ log: GroupLog, _ queue: SendQueue) {
         self.runner = runner
+        inlineRunner = runner as? ActorRunner
+        actorQueries = runner.queries
+        actorEffects = runner.effects
         self.log = log
         self.queue = queue
         voter = DurableVoter(log, on: queue.poller, clock: queue.clock)
     }
 
+    package func makeFeatures() -> ReplicaFeatures {
+        ReplicaFeatures(self, state: self, queries: self, effects: self, buffer: self, durable: self, runner: runner)
+    }
+
     package var isLive: Bool { if case .live = stage { true } else { false } }
 
-    /// The progress of loading the replica; nil at other times.
     package var load: GroupStatus.Load? { session?.loadProgress.withLock { $0?.status } }
-
-    /// The actor's replica if it runs on the poller; nil if it has a dedicated thread.
-    var inlineRunner: (any MessageRunner)? { runner as? any MessageRunner }
 
     package var bufferUse: ResourceUse? {
         session.map { ResourceUse(.unapplied, $0.heldBytes.load(ordering: .relaxed), of: Self.heldBytesMax) }
@@ -137,7 +144,7 @@ package final class DurableReplica: Replica {
         return (hasTaken || hasPersisted, mayRunNext || onCaughtUp != nil)
     }
 
-    package func isShort(_ query: OutgoingQuery) -> Bool { runner.isShort(query) }
+    package func isShort(_ query: OutgoingQuery) -> Bool { actorQueries.isShort(query) }
 
     /// Logs the stable messages, and exchanges the persisted and the marked indices.
     private func take(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
@@ -187,8 +194,7 @@ package final class DurableReplica: Replica {
         if open.isFull { flush() }
     }
 
-    /// Queues the open record for the disk.
-    func flush() {
+    package func flush() {
         guard !open.isEmpty else { return }
         let record = exchange(&open, with: LogRecord(after: open.end))
         session?.append(record)
@@ -217,7 +223,7 @@ package final class DurableReplica: Replica {
     private func runCommitted() -> Bool {
         guard let session, mayRunNext else { return false }
         if case .loaded(let executed) = stage {
-            runner.command { $0?.endReplay(executed: executed) }
+            runner.command { $0?.log.endReplay(executed: executed) }
             stage = .live
             queue.clock?.note(applied.time)
             if inlineRunner != nil { catchUpEnd = open.end.index }
@@ -261,7 +267,7 @@ package final class DurableReplica: Replica {
                 continue
             }
             queue.clock?.note(record.end.time)
-            let last = runner.run(record, callers, within: slice)
+            let last = runner.log.run(record, callers, within: slice)
             applied = record.end
             if last < record.end.index {
                 let tail = record.split { $1.index <= last }.tail
@@ -277,8 +283,7 @@ package final class DurableReplica: Replica {
         return true
     }
 
-    /// Runs `body` when the poller has run the committed entries that came during the load, unless the replica is discarded first.
-    func whenCaughtUp(_ body: @escaping () -> Void) {
+    package func whenCaughtUp(_ body: @escaping () -> Void) {
         // Only a turn learns how many entries are committed, and the replica may have had no turn since its load.
         onCaughtUp = (open.end.index, body)
         queue.mark()
@@ -302,7 +307,7 @@ package final class DurableReplica: Replica {
             return InFlight.queries(queries).fail(refusal, queries: refusal)
         }
         guard !isIdle else { return answerNow(queries) }
-        if isLive { runner.answer(queries.filter { $0.way == .local }) }
+        if isLive { actorQueries.answer(queries.filter { $0.way == .local }) }
         let later = queries.filter { !isLive || $0.way != .local }
         if !later.isEmpty { holdCaller(.queries(later)) }
     }
@@ -321,11 +326,11 @@ package final class DurableReplica: Replica {
     }
 
     package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? {
-        guard readsAsHolder(at: place), let session, var state = runner.lendState(place: place, hasDeliveredAll: true)
+        guard readsAsHolder(at: place), let session, var state = actorQueries.lendState(place: place, hasDeliveredAll: true)
         else { return nil }
         let persisted = session.persisted
         if persisted > applied.index {
-            state.pendingKeys = state.runner.markKeys(of: takeUnmarkedRecords(upTo: persisted), after: applied.index)
+            state.pendingKeys = state.reads.markKeys(of: takeUnmarkedRecords(upTo: persisted), after: applied.index)
         }
         // A session that has ended has skipped its last entries.
         guard !session.hasEnded, persisted <= applied.index || state.pendingKeys != nil else {
@@ -344,8 +349,8 @@ package final class DurableReplica: Replica {
         guard persisted > applied.index else { return answerNow(queries) }
         let records = takeUnmarkedRecords(upTo: persisted)
         runner.command { [applied] runner in
-            guard !session.hasEnded, let marks = runner?.markKeys(of: records, after: applied.index) else { return }
-            runner?.answer(queries, passing: marks)
+            guard !session.hasEnded, let marks = runner?.leasedReads.markKeys(of: records, after: applied.index) else { return }
+            runner?.leasedReads.answer(queries, passing: marks)
         }
         // A dedicated thread answers later, and then skips the queries here.
         let waiting = queries.filter { !$0.reply.isAnswered }
@@ -367,12 +372,12 @@ package final class DurableReplica: Replica {
             guard let runner, session?.hasEnded == false else {
                 return InFlight.queries(queries).fail(.replicaGone, queries: .replicaGone)
             }
-            runner.answer(queries)
+            runner.queries.answer(queries)
         }
     }
 
     package func serve(_ call: MemberCall) {
-        if isIdle, !isFenced { runner.serve(call) } else { holdCaller(.call(call)) }
+        if isIdle, !isFenced { actorQueries.serve(call) } else { holdCaller(.call(call)) }
     }
 
     /// Holds a step that no ring limits.
@@ -396,15 +401,15 @@ package final class DurableReplica: Replica {
     package func execute(_ message: KeptMessage) { message.withMessage { order($0, nil) } }
 
     package func setRunsEffects(_ runsEffects: Bool) {
-        if isIdle || session == nil { runner.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
+        if isIdle || session == nil { actorEffects.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
     }
 
     package func driveEffects() -> Int64? {
         guard isLive else { return nil }
-        return isFenced ? Duration.milliseconds(100).deadline : runner.driveEffects()
+        return isFenced ? Duration.milliseconds(100).deadline : actorEffects.driveEffects()
     }
 
-    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.inspect(body) }
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.command { body($0?.replica) } }
 
     // MARK: - Views
 
@@ -428,12 +433,9 @@ package final class DurableReplica: Replica {
     // The actor learns of views from the log.
     package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) { takesAll = false }
 
-    package func note(_ change: GroupView) {}
-
     package func noteEnd() { takesAll = true }
 
-    /// Follows the catalogue's record of the group.
-    func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member]) {
+    package func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member]) {
         voter.follow(entry, in: view)
         voter.planDrop(entry, isReplica: replicas.contains { $0.incarnation == view.me.incarnation })
         let former = holders
@@ -453,13 +455,11 @@ package final class DurableReplica: Replica {
 
     // MARK: - The end
 
-    /// Fails the callers of all held steps, which may still run.
-    func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
+    package func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
         for step in steps { step.failCallers(unknown, queries: error) }
     }
 
-    /// Discards the replica. The next one is loaded from the log.
-    func unload() {
+    package func unload() {
         guard session.take() != nil else { return }
         log.endSession()
         flush()
@@ -480,8 +480,8 @@ package final class DurableReplica: Replica {
 
     package func stopEffects() {
         voter.stop()
-        runner.stopEffects()
+        actorEffects.stopEffects()
     }
 
-    package func close() { runner.close() }
+    package func close() { (runner as? any BufferedReplica)?.close() }
 }

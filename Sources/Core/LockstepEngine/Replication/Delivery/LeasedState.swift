@@ -1,6 +1,6 @@
 /// The state of a replica that another thread has borrowed. Apart from its pending keys, no replica has a later state until the loan ends.
 package struct LeasedState {
-    let runner: any MessageRunner
+    let reads: any LeasedReadRunner
     /// The replica's own thread, which waits meanwhile; nil if the replica runs on its poller.
     var thread: DedicatedThread?
     package let actor: AnyObject

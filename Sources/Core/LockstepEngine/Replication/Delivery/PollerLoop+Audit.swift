@@ -22,7 +22,7 @@ extension PollerLoop {
             engine.value.hasState
         {
             engine.value.repair.poll = poll.number
-            engine.value.runner?.command { $0?.requestBallots(for: poll) }
+            engine.value.features.runner?.command { $0?.audit.requestBallots(for: poll) }
         }
         let error = catalogue.state.dispute(in: group)
         let wasDisputed = exchange(&engine.value.repair.isDisputed, with: error != nil)
@@ -41,13 +41,10 @@ extension PollerLoop {
 }
 
 extension ShardEngine {
-    /// The host of the actor; nil if the group has no actor.
-    var runner: (any RunnerHost)? { durable?.runner ?? replica as? any RunnerHost }
-
     fileprivate func saveEvidence(because reason: String) {
         // A state that is still arriving or loading must not replace the evidence.
         guard backlog == nil, durable?.isLive != false else { return }
-        runner?.command { $0?.saveEvidence(because: reason) }
+        features.runner?.command { $0?.audit.saveEvidence(because: reason) }
     }
 }
 

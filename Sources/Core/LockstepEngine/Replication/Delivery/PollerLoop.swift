@@ -102,7 +102,7 @@ package final class PollerLoop {
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
-        let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
+        let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
         add(engine, at: CatalogueShard.index)
         beginSpreading()
     }
@@ -491,7 +491,7 @@ package final class PollerLoop {
     }
 
     /// Returns the replica of a shard; nil once the loop has ended, since a dedicated thread may be busy long after.
-    package func replica(shard: Int) -> (any Replica)? { isStopped ? nil : shards.value[shard]?.value.replica }
+    package func replica(shard: Int) -> (any Replica)? { isStopped ? nil : shards.value[shard]?.value.features.replica }
 
     /// True if a shard delivers nothing more.
     package func hasFailed(shard: Int) -> Bool { shards.value[shard]?.value.hasFailed ?? true }
@@ -601,7 +601,7 @@ package final class PollerLoop {
         // The first turn delivers the stable messages; further turns deliver the messages that other members are about
         // to finish. The turns are few, because a sender may never stop.
         shards.value.noteAllDoorbells()
-        for engine in shards.value.engines { engine?.value.replica.noteEnd() }
+        for engine in shards.value.engines { engine?.value.features.buffer?.noteEnd() }
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}
     }
 

@@ -20,7 +20,7 @@ extension ShardEngine {
         if part.mixesBuilds { core.beginScreening() }
         let own = OwnMessages(
             member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
-        let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
+        let isWhole = part.isWhole || isRestored || features.state == nil || !rules.contains(.transfer)
         if !isWhole, backlog == nil {
             backlog = Backlog(durable.map { CatchUpRounds(on: $0.log.node) })
         }
@@ -35,8 +35,8 @@ extension ShardEngine {
         lags = LagWatch()
         hadReplica = true
         if backlog?.begin(view, part) == true { return }
-        guard backlog == nil else { return replica.enter(view, part.members, at: part.level) }
-        replica.begin(view, part)
+        guard backlog == nil else { return features.awaitedState.enter(view, part.members, at: part.level) }
+        features.state?.begin(view, part)
         begin()
     }
 
@@ -46,7 +46,7 @@ extension ShardEngine {
         let view = active.value.view
         let part = active.value.part
         let ring = part.layout.members[part.layout.me].ring
-        if !replica.hasState, part.copiesMessages {
+        if features.state == nil, part.copiesMessages {
             do {
                 try queue.region.back(ring)
             } catch {
@@ -72,11 +72,11 @@ extension ShardEngine {
         backlog = nil
         attempt += 1
         durable?.unload()
-        replica.setRunsEffects(false)
+        features.effects?.setRunsEffects(false)
         guard let replicas else { return }
         durable?.log.dropReceivedFiles()
         if exchange(&hadReplica, with: false) {
-            runner?.command { $0?.discardState() }
+            features.runner?.command { $0?.replica.discardState() }
         }
         let reason = LockstepError.notReplica(group, replicas.map(\.name))
         queue.refuse(because: reason, replicas: replicas)
@@ -92,7 +92,7 @@ extension ShardEngine {
         guard let active else { return nil }
         active.value.mayChange = false
         // The position that a canary reports at the wedge vouches for all messages that it has taken.
-        if active.value.core.isAhead { replica.waitUntilIdle() }
+        if active.value.core.isAhead { features.thread?.waitUntilIdle() }
         let (position, canary) = active.value.core.wedge()
         active.value.push(to: fabric)
         return ReceivedAtWedge(
@@ -123,9 +123,9 @@ extension ShardEngine {
     private mutating func end(_ active: ThreadBound<Active>, at trim: Decision.Trim, dropping refused: RefusedUpdate?)
         throws(ProtocolError)
     {
-        replica.noteEnd()
-        try active.value.end(at: trim, replica, queue, &backlog)
-        if active.value.core.isCanary { active.value.showResults(of: replica) }
+        features.buffer?.noteEnd()
+        try active.value.end(at: trim, features, queue, &backlog)
+        if active.value.core.isCanary { active.value.showResults(of: features) }
         queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue))
         if refused != nil { queue.dropCarriedTimers() }
         for query in active.value.own.unordered.takeAll() { queue.ask(query) }
@@ -160,11 +160,11 @@ extension ShardEngine {
 
     /// Gives `request` the replica's state. A canary first waits until its results may be shown.
     mutating func giveState(_ request: @escaping StateRequest) {
-        guard let active, hasState else { return request(nil) }
+        guard let active, hasState, let state = features.state else { return request(nil) }
         guard !isHeld else { return stateRequests.append(request) }
         let position = active.value.core.delivered
         // Without a snapshot the request is refused, and the receiver asks the next member.
-        replica.takeSnapshot { result in request((try? result.get()).map { (position, $0) }) }
+        state.takeSnapshot { result in request((try? result.get()).map { (position, $0) }) }
     }
 
     /// Answers the requests that have waited for a canary.
@@ -191,7 +191,7 @@ extension ShardEngine {
         attempt += 1
         var snapshot = snapshot
         snapshot.callCheck = screen?.callCheck
-        replica.restore(from: snapshot) { [attempt] in done(attempt, $0) }
+        features.awaitedState.restore(from: snapshot) { [attempt] in done(attempt, $0) }
     }
 
     /// Notes that another state transfer is needed, because the last transfer broke off, or has left a gap before the kept messages.
@@ -205,7 +205,7 @@ extension ShardEngine {
         durable?.session?.awaitsEntries.store(!wasInterrupted, ordering: .relaxed)
         if durable != nil { queue.mark() }
         guard let (view, part) = backlog?.loseState() else { return }
-        replica.enter(view, part.members, at: part.level)
+        features.awaitedState.enter(view, part.members, at: part.level)
     }
 
     /// Stops a replica that cannot take the state that it was given. The shard still receives, so that the other
@@ -218,7 +218,7 @@ extension ShardEngine {
     /// Executes the messages that followed the transferred state; the replica then takes part in the shard.
     mutating func finishRestoring() {
         guard !hasFailed, let backlog else { return }
-        backlog.replay(to: replica)
+        backlog.replay(to: features)
         self.backlog = nil
         isRestored = true
         // A loaded log goes live in a turn, and a member without a ring has no other reason to take one.
@@ -229,14 +229,14 @@ extension ShardEngine {
 
 extension ShardEngine.Active {
     fileprivate mutating func end(
-        at trim: Decision.Trim, _ replica: any Replica, _ queue: SendQueue, _ backlog: inout Backlog?
+        at trim: Decision.Trim, _ features: ReplicaFeatures, _ queue: SendQueue, _ backlog: inout Backlog?
     ) throws(ProtocolError) {
         try core.end(at: trim.position)
         let isKept = try backlog?.keep(from: &core, queue, isEnding: true) != nil
-        if !isKept { while try replica.deliver(from: &core, own: &own) {} }
+        if !isKept { while try features.replica.deliver(from: &core, own: &own) {} }
         guard trim.skipsNext else { return }
         try core.skipNext { message in
-            if isKept { backlog?.keep(skipped: message) } else { replica.skip(message, own.take(message)) }
+            if isKept { backlog?.keep(skipped: message) } else { features.requiredSkipper.skip(message, own.take(message)) }
         }
     }
 

@@ -36,7 +36,12 @@ extension ShardEngine {
 
     private func run(_ call: MemberCall) {
         guard call.deadline > now() else { return call.refuse("The call's deadline has passed.") }
-        guard call.way != .local else { return replica.serve(call) }
+        if call.way == .local {
+            guard let queries = features.queries else {
+                return call.refuse("The group has no methods. Call a group that hosts an actor.")
+            }
+            return queries.serve(call)
+        }
         let reply = PendingReply(onCancel: .waitsOn)
         queue.ask(OutgoingQuery(content: .asked(call), way: call.way, deadline: call.deadline, reply: reply))
         reply.whenAnswered {

@@ -7,7 +7,7 @@ import LockstepProtocol
 package struct ShardEngine: ~Copyable {
     private let inPlace = InPlace()
     package let group: GroupID
-    let replica: any Replica
+    package let features: ReplicaFeatures
     package let queue: SendQueue
     let placement: ReplicaPlacement
     let delivery: OrderedMulticast.DeliveryOrder
@@ -72,7 +72,7 @@ package struct ShardEngine: ~Copyable {
     init(
         group: GroupID, queue: SendQueue, placement: ReplicaPlacement = .everyone,
         delivery: OrderedMulticast.DeliveryOrder = .total, positionMax: UInt64 = OrderedMulticast.positionMax,
-        screen: ArgumentScreen? = nil, repairPause: Duration = .zero, replica: any Replica
+        screen: ArgumentScreen? = nil, repairPause: Duration = .zero, features: ReplicaFeatures
     ) {
         repair = RepairProgress(refills: RepairBackoff(firstPause: repairPause))
         self.screen = screen
@@ -81,11 +81,11 @@ package struct ShardEngine: ~Copyable {
         self.placement = placement
         self.delivery = delivery
         self.positionMax = positionMax
-        self.replica = replica
+        self.features = features
     }
 
     /// The replica, if the group is durable.
-    package var durable: DurableReplica? { replica as? DurableReplica }
+    package var durable: (any LoggingReplica)? { features.durable }
 
     package var isActive: Bool { active != nil }
 
@@ -116,19 +116,19 @@ package struct ShardEngine: ~Copyable {
 
     /// Sets whether this member runs the effects. The sender of the lowest rank does, so a new view may change that.
     mutating func setRunsEffects(_ runsEffects: Bool) {
-        replica.setRunsEffects(runsEffects)
+        features.effects?.setRunsEffects(runsEffects)
         driveEffects()
     }
 
     /// Runs the effects that are ready, and notes when the next are due.
-    package mutating func driveEffects() { effectsDue = replica.driveEffects() }
+    package mutating func driveEffects() { effectsDue = features.effects?.driveEffects() }
 
     /// Returns the replica's state; nil if a linearizable read would have to wait.
     func lendState() -> LeasedState? {
         guard !hasFailed, backlog == nil, let active = active?.place, !active.value.isSuspended, !active.value.isHeld,
             active.value.mayChange, queue.poller.lease.holds
         else { return nil }
-        return replica.lendState(
+        return features.queries?.lendState(
             place: active.value.part.layout.me,
             hasDeliveredAll: active.value.core.delivered >= active.value.core.received)
     }
@@ -170,7 +170,7 @@ package struct ShardEngine: ~Copyable {
             return false
         }
         do throws(ProtocolError) {
-            let outcome = try active.value.turn(fabric, queue, replica, &backlog, &hasWaiters, looksForAnswers, isLent)
+            let outcome = try active.value.turn(fabric, queue, features, &backlog, &hasWaiters, looksForAnswers, isLent)
             guard outcome.hasDelivered else { return outcome.hasWorked }
             driveEffects()
             if active.value.own.isCanary {
@@ -211,7 +211,7 @@ package struct ShardEngine: ~Copyable {
         active?.value.own.failUnconfirmed(.unknown(after: error))
         durable?.failCallers(.unknown(after: error), queries: error)
         durable?.unload()
-        replica.stopEffects()
+        features.effects?.stopEffects()
         refuseEarly(error)
     }
 
@@ -219,7 +219,7 @@ package struct ShardEngine: ~Copyable {
     mutating func close(_ error: LockstepError) {
         fail(error)
         queue.abandon(because: error)
-        replica.close()
+        features.buffer?.close()
     }
 
     // MARK: - Deadlines and slow members
@@ -252,15 +252,15 @@ package struct ShardEngine: ~Copyable {
 
     /// Returns the members that delay delivery, the furthest behind first.
     package mutating func slowMembers(at now: Int64) -> [GroupStatus.SlowMember] {
-        if active == nil || durable == nil && active?.value.core.haveAllReceivedAlike == true {
+        guard let active, durable != nil || !active.value.core.haveAllReceivedAlike else {
             lags = LagWatch()
             return []
         }
         noteLags(at: now)
-        let members = active?.value.part.members
+        let members = active.value.part.members
         return lags.lags(at: now).map { lag in
             GroupStatus.SlowMember(
-                name: members?[lag.member].name ?? "", positions: lag.positions, duration: .nanoseconds(lag.nanoseconds)
+                name: members[lag.member].name, positions: lag.positions, duration: .nanoseconds(lag.nanoseconds)
             )
         }
     }
@@ -272,7 +272,7 @@ extension ShardEngine.Active {
     func hasNews(_ queue: SendQueue) -> Bool { isTurnDue || queue.hasNews || core.hasNews }
 
     mutating func turn(
-        _ fabric: any Fabric, _ queue: SendQueue, _ replica: any Replica, _ backlog: inout Backlog?,
+        _ fabric: any Fabric, _ queue: SendQueue, _ features: ReplicaFeatures, _ backlog: inout Backlog?,
         _ hasWaiters: inout Bool, _ looksForAnswers: Int, _ isLent: Bool
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
         // Read once: a task may commit a message at any time, and taking and forgetting must use the same answer.
@@ -304,16 +304,16 @@ extension ShardEngine.Active {
         let mayRun = !(needsLease && core.hasStable && !mayDeliver(queue.poller.lease))
         var hasDelivered = false
         if own.isCanary {
-            hasDelivered = try runAhead(fabric, replica, mayRun: mayRun, isLent)
+            hasDelivered = try runAhead(fabric, features, mayRun: mayRun, isLent)
         } else if mayRun {
-            hasDelivered = try deliver(to: replica, isLent)
+            hasDelivered = try deliver(to: features, isLent)
         }
         var hasAnswered = false
         if !own.unordered.isEmpty, !isHeld {
-            if isLent, !own.unordered.allSatisfy(replica.isShort) {
+            if isLent, let queries = features.queries, !own.unordered.allSatisfy(queries.isShort) {
                 isTurnDue = true
             } else {
-                hasAnswered = answer(queue, replica)
+                hasAnswered = answer(queue, features)
             }
         }
         return (
@@ -324,31 +324,31 @@ extension ShardEngine.Active {
 
     /// Delivers the messages that may run; false if there were none.
     @inline(__always)
-    private mutating func deliver(to replica: any Replica, _ isLent: Bool) throws(ProtocolError) -> Bool {
-        guard isLent else { return try replica.deliver(from: &core, own: &own) }
+    private mutating func deliver(to features: ReplicaFeatures, _ isLent: Bool) throws(ProtocolError) -> Bool {
+        guard isLent else { return try features.replica.deliver(from: &core, own: &own) }
         let hasDelivered: Bool
-        (hasDelivered, isTurnDue) = try replica.deliverShort(from: &core, own: &own)
+        (hasDelivered, isTurnDue) = try features.replica.deliverShort(from: &core, own: &own)
         return hasDelivered
     }
 
     /// Takes the next step of a canary: it runs messages, tells the others that it has survived them, and shows their results when no
     /// decision can leave them out. Returns true if it has shown results.
     private mutating func runAhead(
-        _ fabric: any Fabric, _ replica: any Replica, mayRun: Bool, _ isLent: Bool
+        _ fabric: any Fabric, _ features: ReplicaFeatures, mayRun: Bool, _ isLent: Bool
     ) throws(ProtocolError) -> Bool {
-        if !isHeld, mayRun, !replica.isBusy { isHeld = try deliver(to: replica, isLent) }
-        if core.isAhead, !replica.isBusy { try core.noteSurvived() }
+        if !isHeld, mayRun, features.thread?.isBusy() != true { isHeld = try deliver(to: features, isLent) }
+        if core.isAhead, features.thread?.isBusy() != true { try core.noteSurvived() }
         let mayShow = isHeld && core.isConfirmed
-        if mayShow { showResults(of: replica) }
+        if mayShow { showResults(of: features) }
         // After results the poller turns again and pushes then, unless it sleeps.
         if isLent || !mayShow { push(to: fabric) }
         return mayShow
     }
 
     /// Shows the results that a canary has held back.
-    mutating func showResults(of replica: any Replica) {
+    mutating func showResults(of features: ReplicaFeatures) {
         isHeld = false
-        replica.showResults()
+        features.canary?.showResults()
         own.held.show()
     }
 
@@ -356,14 +356,14 @@ extension ShardEngine.Active {
     private func mayDeliver(_ lease: Lease) -> Bool { mayChange && lease.holdsOrWakes }
 
     /// Answers the queries whose read index has been reached; false if there were none.
-    private mutating func answer(_ queue: SendQueue, _ replica: any Replica) -> Bool {
+    private mutating func answer(_ queue: SendQueue, _ features: ReplicaFeatures) -> Bool {
         // Checked after the wait, because the lease may have expired meanwhile.
         let holdsLease = mayChange && queue.poller.lease.holds
-        if holdsLease, !isSuspended { replica.takeLeased(from: &own.unordered, place: part.layout.me) }
+        if holdsLease, !isSuspended { features.durable?.takeLeased(from: &own.unordered, place: part.layout.me) }
         if own.unordered.isEmpty { return true }
         let ready = own.unordered.take(below: core.delivered)
         guard !ready.isEmpty else { return false }
-        replica.answer(ready.filter { holdsLease || $0.way != .leased })
+        features.queries?.answer(ready.filter { holdsLease || $0.way != .leased })
         for var query in ready where !holdsLease && query.way == .leased {
             query.way = .ordered
             queue.ask(query)

@@ -2,14 +2,14 @@ import LockstepProtocol
 
 /// The poller's side of a replica that runs on a dedicated thread: it copies the delivered messages, so that the
 /// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
-package final class ThreadedReplica: RunnerHost {
+package final class ThreadedReplica: Replica {
     private let thread: DedicatedThread
     private let queue: SendQueue
     /// True if messages are taken beyond the backlog's limit, because the view ends.
     private var takesAll = false
 
     /// Makes a replica on a dedicated thread that has started.
-    package init(_ thread: DedicatedThread, _ queue: SendQueue, _ make: @escaping @Sendable () -> any MessageRunner) {
+    package init(_ thread: DedicatedThread, _ queue: SendQueue, _ make: @escaping @Sendable () -> ActorRunner) {
         self.thread = thread
         self.queue = queue
         thread.host(make)
@@ -24,31 +24,60 @@ package final class ThreadedReplica: RunnerHost {
                 hasDelivered = true
                 let kept = try KeptMessage(message, of: queue)
                 let inFlight = own.take(message)
-                if own.isCanary { thread.command { $0?.holdResults() } }
+                if own.isCanary { holdResults() }
                 room -= thread.put(DedicatedThread.Message(kept: kept, waiting: inFlight))
             }
         }
         return hasDelivered
     }
 
-    package func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
-        thread.command { [kept = KeptMessage(message)] replica in kept.withMessage { replica?.skip($0, inFlight) } }
+    // The actor runs on its own thread, so delivering is always short.
+    package func deliverShort(
+        from core: inout OrderedMulticast, own: inout OwnMessages
+    ) throws(ProtocolError) -> (hasDelivered: Bool, isMoreLeft: Bool) { (try deliver(from: &core, own: &own), false) }
+
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { thread.inspect(body) }
+}
+
+extension ThreadedReplica: RunnerHost {
+    package var queries: any QueryRunner { self }
+
+    package var effects: any EffectRunner { self }
+
+    package func command(_ body: @escaping @Sendable (ActorRunner?) -> Void) { thread.command(body) }
+
+    package func makeFeatures() -> ReplicaFeatures {
+        ReplicaFeatures(
+            self, state: self, queries: self, effects: self, canary: self, skipper: self, buffer: self, thread: thread,
+            runner: self)
     }
+}
 
-    package func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) { thread.command(body) }
-
-    package var isBusy: Bool { thread.isBusy() }
-
+extension ThreadedReplica: BufferedReplica {
     package var bufferUse: ResourceUse? { thread.backlogUse }
 
-    package func waitUntilIdle() { thread.waitUntilIdle() }
+    package func noteEnd() { takesAll = true }
 
-    package func showResults() { thread.command { $0?.showResults() } }
+    package func close() { thread.end() }
+}
+
+extension ThreadedReplica: CanaryRunner, MessageSkipper {
+    func holdResults() { thread.command { $0?.canary.holdResults() } }
+
+    func showResults() { thread.command { $0?.canary.showResults() } }
+
+    func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
+        thread.command { [kept = KeptMessage(message)] runner in kept.withMessage { runner?.skipper.skip($0, inFlight) } }
+    }
+}
+
+extension ThreadedReplica: QueryRunner {
+    package func isShort(_ query: OutgoingQuery) -> Bool { true }
 
     package func answer(_ queries: [OutgoingQuery]) {
-        thread.command { replica in
-            guard let replica else { return InFlight.queries(queries).fail(.replicaGone, queries: .replicaGone) }
-            replica.answer(queries)
+        thread.command { runner in
+            guard let runner else { return InFlight.queries(queries).fail(.replicaGone, queries: .replicaGone) }
+            runner.queries.answer(queries)
         }
     }
 
@@ -57,50 +86,47 @@ package final class ThreadedReplica: RunnerHost {
     }
 
     package func serve(_ call: MemberCall) {
-        thread.command { replica in
-            guard let replica else { return call.refuse(LockstepError.hasLeft.message) }
-            replica.serve(call)
+        thread.command { runner in
+            guard let runner else { return call.refuse(LockstepError.hasLeft.message) }
+            runner.queries.serve(call)
         }
     }
+}
 
-    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { thread.inspect(body) }
-
-    package func noteEnd() { takesAll = true }
-
+extension ThreadedReplica: StatefulReplica {
     package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         takesAll = false
-        thread.command { $0?.enter(view, replicas, at: level) }
+        thread.command { $0?.replica.enter(view, replicas, at: level) }
     }
 
-    package func note(_ change: GroupView) { thread.command { $0?.note(change) } }
-
-    package var hasState: Bool { true }
+    package func begin(_ view: ClusterView, _ part: GroupPart) {
+        takesAll = false
+        thread.command { $0?.replica.begin(view, part) }
+    }
 
     package func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
-        thread.inspect { state in
-            body(
-                Result {
-                    guard let state else { throw StateInterruption.hasEnded }
-                    return try state.takeSnapshot()
-                }
-            )
+        thread.command { runner in
+            guard let runner else { return body(.failure(StateInterruption.hasEnded)) }
+            runner.replica.takeSnapshot(body)
         }
     }
 
     package func restore(
         from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
-        thread.command { replica in done(Result { try replica?.restore(from: snapshot) }) }
+        thread.command { runner in done(Result { try runner?.replica.restore(from: snapshot) }) }
     }
 
     package func execute(_ message: KeptMessage) { thread.put(DedicatedThread.Message(kept: message, waiting: nil)) }
+}
+
+extension ThreadedReplica: EffectRunner {
+    package func setRunsEffects(_ runsEffects: Bool) { thread.command { $0?.effects.setRunsEffects(runsEffects) } }
 
     // The dedicated thread schedules the effects itself.
-    package func setRunsEffects(_ runsEffects: Bool) { thread.command { $0?.setRunsEffects(runsEffects) } }
+    package func driveEffects() -> Int64? { nil }
 
-    package func stopEffects() { thread.command { $0?.stopEffects() } }
-
-    package func close() { thread.end() }
+    package func stopEffects() { thread.command { $0?.effects.stopEffects() } }
 }
 
 extension LockstepError {

@@ -101,7 +101,7 @@ package final class PastReplicas: Sendable {
             }
         }
         reached = point
-        replica.runner.answer([query])
+        replica.runner.queries.answer([query])
     }
 
     /// Takes the replica that is nearest before a point, or loads one if a snapshot is nearer.

@@ -5,13 +5,13 @@ package struct ReplayedActor: Sendable {
     package let group: GroupID
     package let schema: ActorSchema
     /// Makes a replica on the thread that it is given.
-    let makeRunner: @Sendable (DedicatedThread) throws -> any MessageRunner
+    let makeRunner: @Sendable (DedicatedThread) throws -> ActorRunner
     /// Reports that a stored map cannot be read. The method that has read the map never returns.
     package var reportFailure: @Sendable (LockstepError) -> Void = { _ in }
 
     package init(
         group: GroupID, schema: ActorSchema,
-        makeRunner: @escaping @Sendable (DedicatedThread) throws -> any MessageRunner
+        makeRunner: @escaping @Sendable (DedicatedThread) throws -> ActorRunner
     ) {
         self.group = group
         self.schema = schema
@@ -22,7 +22,7 @@ package struct ReplayedActor: Sendable {
 /// A replica apart from the live one, which runs a log. Its replay never ends, so it has no effects and publishes nothing.
 /// It stays on one dedicated thread.
 final class ReplayedReplica {
-    let runner: any MessageRunner
+    let runner: ActorRunner
     /// The end of the entries that have run.
     private(set) var position: LogPosition
     private let group: GroupID
@@ -39,17 +39,17 @@ final class ReplayedReplica {
         runner = try actor.makeRunner(thread)
         var state = try LoggedState(snapshot, in: reader, progress: progress)
         state.databaseSite?.reportFailure = actor.reportFailure
-        let decode = try runner.beginReplay(from: state)
+        let decode = try runner.log.beginReplay(from: state)
         let adopt = try decode()
         adopt()
-        runner.skippedEntries = reader.history.stored.skipped
+        runner.log.skippedEntries = reader.history.stored.skipped
     }
 
     /// Runs the next entries; none of them if one calls a method that this release lacks.
     func run(_ record: LogRecord) throws {
         try record.forEach { entry, position in
             guard let method = entry.calledMethods.first(where: { !methods.contains($0) }),
-                !runner.skippedEntries.contains(LogEntryID(before: position))
+                !runner.log.skippedEntries.contains(LogEntryID(before: position))
             else { return }
             throw LockstepError(
                 .schemaMismatch,
@@ -58,11 +58,11 @@ final class ReplayedReplica {
                 which this release lacks. Use a release that has it, or ask for a version after a later snapshot.
                 """)
         }
-        runner.run(record, [], within: nil)
+        runner.log.run(record, [], within: nil)
         position = record.end
     }
 
-    func hash() -> StateHasher { runner.captureHash()() }
+    func hash() -> StateHasher { runner.replica.captureHash()() }
 }
 
 extension LogEntry {

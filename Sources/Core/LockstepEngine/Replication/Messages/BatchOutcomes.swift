@@ -25,11 +25,15 @@ package struct BatchOutcomes: Sendable, Codable, WireReadable {
     }
 
     /// Appends the outcome of the next call; nil ends the list.
-    static func write(_ answer: EncodedAnswer?, to writer: inout WireWriter) throws {
-        switch answer {
-        case .success(let bytes): try writer.write(bytes)
-        case .failure(let error): try writer.write(EncodedOutcome(.failure(error)))
-        case nil: writer.writeTag(.absent)
+    static func write(_ answer: EncodedAnswer?, to writer: inout WireWriter) {
+        do {
+            switch answer {
+            case .success(let bytes): try writer.write(bytes)
+            case .failure(let error): try writer.write(EncodedOutcome(.failure(error)))
+            case nil: writer.writeTag(.absent)
+            }
+        } catch {
+            preconditionFailure("an outcome consists of bytes and strings, which must be encodable: \(error)")
         }
     }
 

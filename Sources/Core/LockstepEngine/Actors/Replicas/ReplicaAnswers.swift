@@ -1,14 +1,41 @@
 import LockstepFabric
 import LockstepProtocol
 
-extension ActorReplica {
+/// A replica's part in the calls to all members, whose questions and answers travel in the group's order.
+final class ReplicaAnswers<Actor: ReplicatedActor> {
+    /// The long queries and answers that have arrived in part.
+    private var parts = PartialMessages()
+    private let instance: ActorInstance<Actor>
+    private let canary: ReplicaCanary<Actor>
+    private let counts: ThreadBound<ReplicaCounts>
+    private let queue: SendQueue
+
+    init(
+        _ instance: ActorInstance<Actor>, _ canary: ReplicaCanary<Actor>, _ counts: ThreadBound<ReplicaCounts>,
+        _ queue: SendQueue
+    ) {
+        self.instance = instance
+        self.canary = canary
+        self.counts = counts
+        self.queue = queue
+    }
+
+    /// Drops the parts of the previous view, because a question ends with its view.
+    func beginView() { parts = PartialMessages() }
+
+    /// Keeps a part of a long query or answer. Returns the whole message after its last part, and nil before.
+    func add(part payload: UnsafeRawBufferPointer) -> SharedBytes? {
+        guard let part = MessagePart(payload), let whole = parts.add(part, from: 0) else { return nil }
+        return SharedBytes(whole)
+    }
+
     /// Runs a query that every replica answers, at its place in the order.
-    func answerAsked(_ header: CallHeader, _ message: OrderedMulticast.Message, on actor: isolated Actor) {
+    func answer(_ header: CallHeader, _ message: OrderedMulticast.Message, on actor: isolated Actor) {
         actor.actorSystem.beginQuery(from: message.sender)
-        let answer = execute(header, message.payload, nil, on: actor)
+        let answer = instance.execute(header, message.payload, nil, on: actor)
         actor.actorSystem.end()
         counts.value.answered += 1
-        if watch.value.isSlow { reportSlow(header.method) }
+        instance.reportIfSlow(header.method)
         send(answer, to: header, message, on: actor)
     }
 
@@ -20,12 +47,8 @@ extension ActorReplica {
         guard let answer, let question = header.question(in: message.payload) else { return }
         // A question ends with its view. In a later one the asker's place may be another member's.
         // A queue that refuses calls has no view.
-        guard !system.isReplaying, epoch?.view.number == (try? queue.present())?.view else { return }
-        let place = actor.actorSystem.place
-        guard message.sender != place else {
-            if counts.value.isHeld { return heldAnswers.value.append((answer, question)) }
-            return queue.questions.note(answer, to: question, from: place)
-        }
+        guard !instance.system.isReplaying, instance.epoch?.view.number == (try? queue.present())?.view else { return }
+        guard message.sender != actor.actorSystem.place else { return canary.show(answer, to: question) }
         // The member that asked knows that a member without a ring does not answer.
         guard queue.sends, let valueLimit = queue.parts?.limit else { return }
         let call = answer.limited(to: valueLimit).message(to: question, of: message.sender, method: header.method)

@@ -63,31 +63,32 @@
         }
     }
 
-    extension ActorReplica {
+    extension QueryCheck {
         /// Hashes or captures the state before a method that must not change it.
-        func stateToCheck(of actor: isolated Actor) -> CheckedState {
-            let hasher = Self.hash(of: actor, isQuick: true)
+        func state<Actor: ReplicatedActor>(of actor: isolated Actor) -> CheckedState {
+            let hasher = InstanceState<Actor>.hash(of: actor, isQuick: true)
             if !hasher.isFull { return .small(hasher.finalize()) }
-            return queryCheck.value.ofLargeStates.begin() ? .large(Self.captureHash(of: actor)) : .unchecked
+            return ofLargeStates.begin() ? .large(InstanceState<Actor>.captureHash(of: actor)) : .unchecked
         }
 
-        /// Finds out whether a method has changed the state, which the other replicas would not know of: an error if the state is
-        /// small and has changed.
-        func change(
-            of before: CheckedState, by method: UInt32, _ kind: ActorSchema.Method.Kind, on actor: isolated Actor
+        /// Finds out whether a method has changed the state, which the other replicas would not know of. Returns an error if the
+        /// state is small and has changed.
+        func change<Actor: ReplicatedActor>(
+            of before: CheckedState, by method: UInt32, _ kind: ActorSchema.Method.Kind, on actor: isolated Actor,
+            _ logger: Logger
         ) -> LockstepError? {
-            defer { queryCheck.value.end() }
             let group = actor.actorSystem.group
             switch before {
             case .small(let hash):
-                let hasher = Self.hash(of: actor, isQuick: true)
+                let hasher = InstanceState<Actor>.hash(of: actor, isQuick: true)
                 guard hasher.isFull || hasher.finalize() != hash else { return nil }
-                let error = Self.changedState(method, kind, of: group)
+                let error = Self.changedState(Actor.cachedSchema.name(ofMethod: method), kind, of: group)
                 logger.error("\(error.message)")
                 return error
             case .large(let hash):
-                queryCheck.value.ofLargeStates.end(hash, Self.captureHash(of: actor)) { [logger] in
-                    logger.error("\(Self.changedState(method, kind, of: group).message)")
+                let name = Actor.cachedSchema.name(ofMethod: method)
+                ofLargeStates.end(hash, InstanceState<Actor>.captureHash(of: actor)) {
+                    logger.error("\(Self.changedState(name, kind, of: group).message)")
                 }
                 return nil
             case .unchecked:
@@ -95,29 +96,15 @@
             }
         }
 
-        /// Runs a query, and refuses its result if it has changed the state of this replica.
-        func check(
-            _ query: OutgoingQuery, _ header: CallHeader, _ payload: UnsafeRawBufferPointer, on actor: isolated Actor
-        ) {
-            let before = stateToCheck(of: actor)
-            let outcome = PendingReply()
-            execute(header, payload, outcome, on: actor)
-            if let error = change(of: before, by: header.method, .query, on: actor) {
-                query.reply.fail(error)
-            } else {
-                query.reply.answer(like: outcome)
-            }
-        }
-
         /// Returns the error for a method that ran on one replica and changed the replicated state.
         private static func changedState(
-            _ method: UInt32, _ kind: ActorSchema.Method.Kind, of group: GroupID
+            _ method: String, _ kind: ActorSchema.Method.Kind, of group: GroupID
         ) -> LockstepError {
             let (name, mark) = kind == .direct ? ("direct method", "@Direct") : ("query", "@Query")
             return LockstepError(
                 .queryChangedState,
                 """
-                The \(name) "\(Self.name(of: method))" of the group "\(group)" changed the state of this node's \
+                The \(name) "\(method)" of the group "\(group)" changed the state of this node's \
                 replica, which now differs from the others. Remove \(mark), or let the method change only @Local \
                 properties.
                 """

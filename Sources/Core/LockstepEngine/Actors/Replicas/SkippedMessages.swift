@@ -1,29 +1,31 @@
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
 import Logging
 
-// The results that a canary holds back, and the message in which a canary's process ended.
-extension ActorReplica {
-    package func holdResults() {
-        guard !counts.value.isHeld else { return }
-        counts.value.isHeld = true
-        // One by one: sharing the array would make the next update copy it.
-        for place in counts.value.executed.indices { counts.value.shown[place] = counts.value.executed[place] }
-        queue.changes.hold()
-        queue.waiters.hold()
-    }
+/// Passes over the messages that have crashed a process: the process of a canary, or of a replica that ran an entry of its log.
+final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
+    private let instance: ActorInstance<Actor>
+    private let effects: ReplicaEffects<Actor>
+    private let counts: ThreadBound<ReplicaCounts>
+    private let queue: SendQueue
+    private let logger: Logger
 
-    package func showResults() {
-        counts.value.isHeld = false
-        queue.changes.show()
-        queue.waiters.show()
-        while let (answer, question) = heldAnswers.value.popLast() {
-            queue.questions.note(answer, to: question, from: system.place)
-        }
+    private var system: LockstepSystem { instance.system }
+
+    init(
+        _ instance: ActorInstance<Actor>, _ effects: ReplicaEffects<Actor>, _ counts: ThreadBound<ReplicaCounts>,
+        _ queue: SendQueue, _ logger: Logger
+    ) {
+        self.instance = instance
+        self.effects = effects
+        self.counts = counts
+        self.queue = queue
+        self.logger = logger
     }
 
     /// Passes over a message, as every replica does at this place: the process of the canary ended while it ran there.
-    package func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
+    func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
         if MessagePart(message.payload)?.isExtra != true {
             counts.value.executed[message.sender] += 1
             counts.value.noteSkipped(of: message.sender)
@@ -33,19 +35,31 @@ extension ActorReplica {
             if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }
             return
         }
-        let error = Self.skipped("\"\(Self.name(of: header.method))\"")
-        nonisolated(unsafe) let replica = self
+        let name = Actor.cachedSchema.name(ofMethod: header.method)
+        let error = Self.skipped("\"\(name)\"")
+        nonisolated(unsafe) let skipper = self
         let reply: PendingReply? = if case .reply(let reply) = waiting { reply } else { nil }
         if header.kind == .timer, let place: EffectID.Place = try? header.origin(of: message.payload) {
             report(skippedTimer: place, error)
         } else {
-            actor.inIsolation { replica.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
+            instance.actor.inIsolation { skipper.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
         }
         guard MessagePart(message.payload)?.isLast != false else { return }
         logger.error(
             "an update was not run, because the process of another replica ended while it ran it",
-            metadata: ["method": "\(Self.name(of: header.method))", "bytes": "\(message.payload.count)"])
+            metadata: ["method": "\(name)", "bytes": "\(message.payload.count)"])
         reply?.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
+    }
+
+    /// Gives an update of the log its version and its time, without running its method. No caller waits: the entry is of an earlier
+    /// term.
+    func skip(_ entry: LogEntry, at index: UInt64, on actor: isolated Actor) {
+        guard let header = CallHeader(entry.payload) else { return }
+        system.begin(header, position: index, from: entry.sender)
+        // The error becomes part of the state, so it omits the method's name, which may differ between releases.
+        settle(header, entry.payload, from: entry.sender, Self.skipped("Version \(system.version)"), nil, on: actor)
+        system.end()
+        counts.value.updates += 1
     }
 
     /// Replaces a skipped timer by a timer that tells the actor of the failure. The handler thus runs on the next canary first.
@@ -62,7 +76,7 @@ extension ActorReplica {
 
     /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:
     /// an earlier attempt at it may have run.
-    func settle(
+    private func settle(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from place: Int, _ error: LockstepError,
         _ reply: PendingReply?,
         on actor: isolated Actor
@@ -86,7 +100,7 @@ extension ActorReplica {
                 skip(timer: timer, on: actor)
             }
         case .done:
-            if let done: DoneEffect = try? header.content(of: payload) { noteDone(done, on: actor) }
+            if let done: DoneEffect = try? header.content(of: payload) { effects.noteDone(done, on: actor) }
         case .forwarded:
             guard let origin: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
             runProtocolCalls(header, payload, from: origin, on: actor)
@@ -123,7 +137,7 @@ extension ActorReplica {
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst() else { return }
             if let last, place <= last { return }
-            if method == RuntimeMethod.completion { return noteCompletion(arguments, on: actor) }
+            if method == RuntimeMethod.completion { return effects.noteCompletion(arguments, on: actor) }
             runIfOfProtocol(method, arguments, on: actor)
         }
     }
@@ -141,7 +155,7 @@ extension ActorReplica {
         LockstepError(.notExecuted, "A replica was lost while it ran a message of the client's session.")
     }
 
-    static func skipped(_ method: String) -> LockstepError {
+    private static func skipped(_ method: String) -> LockstepError {
         LockstepError(
             .replicaCrashed,
             """

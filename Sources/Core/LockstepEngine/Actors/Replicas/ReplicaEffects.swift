@@ -1,11 +1,33 @@
 import LockstepFabric
 import Logging
 
-// Runs the effects that updates have left, in the group's order.
+/// Runs the effects that a replica's updates have left: it starts them through its driver, and applies their messages in the group's
+/// order.
+final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
+    private let driver: EffectDriver
+    private let instance: ActorInstance<Actor>
+    private let canary: ReplicaCanary<Actor>
+    private let queue: SendQueue
+    private let metrics: GroupMetrics
+    private let logger: Logger
 
-extension ActorReplica {
+    @inline(__always)
+    private var system: LockstepSystem { instance.system }
+
+    init(
+        _ driver: EffectDriver, _ instance: ActorInstance<Actor>, _ canary: ReplicaCanary<Actor>, _ queue: SendQueue,
+        _ metrics: GroupMetrics, _ logger: Logger
+    ) {
+        self.driver = driver
+        self.instance = instance
+        self.canary = canary
+        self.queue = queue
+        self.metrics = metrics
+        self.logger = logger
+    }
+
     /// Runs calls of another group or a timer, or records a completed effect.
-    func executeEffect(
+    func execute(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
     ) {
         do {
@@ -18,7 +40,7 @@ extension ActorReplica {
                 preconditionFailure("a call is no effect")
             }
         } catch {
-            pending?.fail(Self.unreadable)
+            pending?.fail(LockstepError.unreadableCall)
         }
     }
 
@@ -129,29 +151,20 @@ extension ActorReplica {
 
     // MARK: - Driving effects
 
-    package func setRunsEffects(_ runsEffects: Bool) {
-        actor.actorSystem.withEffects { driver.setRunsEffects(runsEffects, of: &$0) }
+    func setRunsEffects(_ runsEffects: Bool) {
+        system.withEffects { driver.setRunsEffects(runsEffects, of: &$0) }
     }
 
-    package func driveEffects() -> Int64? {
+    func driveEffects() -> Int64? {
         let heldCalls = system.effectOwner?.heldCalls ?? 0
         system.withEffects { effects in
             let calls = effects.outbox.callCount + heldCalls
             guard calls >= Throttle.callsMax || queue.throttle.isClosed else { return }
             queue.throttle.note(calls: calls, progress: effects.outbox.callsDone)
         }
-        guard driver.runsEffects, !counts.value.isHeld else { return nil }
+        guard driver.runsEffects, !canary.isHeld else { return nil }
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0, heldCalls: heldCalls) }
     }
 
-    package func replanTimers() -> Timestamp? {
-        system.planTimers()
-        return system.withEffects { $0.timers.earliest }
-    }
-
-    package func stopEffects() { driver.stop() }
-
-    package var effects: (timers: Int, outbox: Int) {
-        actor.actorSystem.withEffects { ($0.timers.count, $0.outbox.count) }
-    }
+    func stopEffects() { driver.stop() }
 }

@@ -1,0 +1,249 @@
+import LockstepFabric
+import LockstepLog
+import Logging
+
+/// Answers a replica's queries and the calls to its member alone, between two updates. In a durable group it lets a query pass the
+/// pending updates of other keys. `docs/internals/reads.md` has the rules.
+final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner {
+    private var pendingKeys = PendingKeys()
+    /// The methods that a member may call here alone, by their numbers.
+    private lazy var kindsToMembers = Actor.cachedSchema.methodsByNumber.mapValues(\.kind).filter { $0.value != .update }
+    #if DEBUG
+        private var queryCheck = QueryCheck()
+    #endif
+    private let instance: ActorInstance<Actor>
+    private let watch: MethodWatch
+    private let queue: SendQueue
+    private let metrics: GroupMetrics
+    private let logger: Logger
+
+    @inline(__always)
+    private var system: LockstepSystem { instance.system }
+
+    init(
+        _ instance: ActorInstance<Actor>, _ watch: MethodWatch, _ queue: SendQueue, _ metrics: GroupMetrics,
+        _ logger: Logger
+    ) {
+        self.instance = instance
+        self.watch = watch
+        self.queue = queue
+        self.metrics = metrics
+        self.logger = logger
+    }
+
+    // MARK: - Queries
+
+    func isShort(_ query: OutgoingQuery) -> Bool {
+        switch query.content {
+        case .call(let payload):
+            payload.withUnsafeBytes { CallHeader($0) }.map { watch.isShort($0.method) } ?? true
+        case .wait, .asked: false
+        case .nothing: true
+        }
+    }
+
+    func answer(_ queries: [OutgoingQuery]) {
+        nonisolated(unsafe) let reads = self
+        instance.actor.inIsolation { actor in
+            for query in queries { reads.answer(query, on: actor) }
+        }
+        if !system.isReplaying { metrics.noteBatch(updates: 0, queries: queries.count) }
+    }
+
+    /// Runs a query of this node, unless its caller has given up.
+    func answer(_ query: OutgoingQuery, on actor: isolated Actor) {
+        guard !query.reply.isAnswered else { return }
+        system.beginQuery(from: system.place)
+        switch query.content {
+        case .call(let payload):
+            payload.withUnsafeBytes { answer(query, $0, on: actor) }
+        case .wait(let waiter):
+            waiter.look(at: actor)
+            queue.waiters.add(waiter)
+            query.reply.succeed(())
+        case .asked(let call):
+            serve(call, on: actor)
+            query.reply.succeed(())
+        case .nothing:
+            query.reply.succeed(())
+        }
+        system.end()
+    }
+
+    private func answer(_ query: OutgoingQuery, _ payload: UnsafeRawBufferPointer, on actor: isolated Actor) {
+        guard let header = CallHeader(payload) else { return }
+        watch.noteRunning(header.method)
+        watch.beginTiming()
+        defer { instance.reportIfSlow(header.method) }
+        let start = watch.beginTrial(of: header.method)
+        defer { if let start { watch.endTrial(of: header.method, begunAt: start) } }
+        #if DEBUG
+            if queryCheck.isDue(header.method) {
+                let outcome = PendingReply()
+                let error = check(header.method, .query, on: actor) {
+                    instance.execute(header, payload, outcome, on: actor)
+                }
+                if let error { query.reply.fail(error) } else { query.reply.answer(like: outcome) }
+                return
+            }
+        #endif
+        instance.execute(header, payload, query.reply, on: actor)
+    }
+
+    // MARK: - Calls to this member alone
+
+    func serve(_ call: MemberCall) {
+        nonisolated(unsafe) let reads = self
+        instance.actor.inIsolation { reads.serve(call, on: $0) }
+        metrics.noteBatch(updates: 0, queries: 1)
+    }
+
+    /// Runs a call to this member alone, when the replica has executed the updates that the call has to see.
+    private func serve(_ call: MemberCall, on actor: isolated Actor) {
+        let place = instance.epoch?.replicas.firstIndex { $0.incarnation == call.caller }
+        call.payload.withUnsafeBytes { payload in
+            // An update runs on every replica or on none, whatever a caller sends.
+            guard let header = CallHeader(payload), header.kind == .askedQuery,
+                let kind = kindsToMembers[header.method]
+            else { return call.refuse(LockstepError.unreadableCall.message) }
+            guard place != nil || kind == .query else {
+                return call.refuse(
+                    "The calling member has no replica of the group any more. Call from a member that has one.")
+            }
+            watch.noteRunning(header.method)
+            watch.beginTiming()
+            call.reply(.answered(answer(header, payload, from: place ?? system.place, kind, on: actor)))
+            instance.reportIfSlow(header.method)
+            // A direct method may have made a waiter's condition true.
+            if kind == .direct { instance.noteChange(on: actor) }
+        }
+    }
+
+    private func answer(
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from place: Int, _ kind: ActorSchema.Method.Kind,
+        on actor: isolated Actor
+    ) -> EncodedAnswer {
+        actor.actorSystem.beginQuery(from: place)
+        defer { actor.actorSystem.end() }
+        #if DEBUG
+            if queryCheck.isDue(header.method) {
+                var answer: EncodedAnswer?
+                let error = check(header.method, kind, on: actor) {
+                    answer = instance.execute(header, payload, nil, on: actor)
+                }
+                if let error { return .failure(LockstepError(.noAnswer, error.message, cause: error)) }
+                return answer ?? Self.noAnswer
+            }
+        #endif
+        return instance.execute(header, payload, nil, on: actor) ?? Self.noAnswer
+    }
+
+    private static var noAnswer: EncodedAnswer {
+        .failure(LockstepError(.noAnswer, "The member's replica returned no result for the call. Ask another member."))
+    }
+
+    #if DEBUG
+        /// Runs a method that must not change the state, and returns the error if the method has changed it.
+        private func check(
+            _ method: UInt32, _ kind: ActorSchema.Method.Kind, on actor: isolated Actor, _ run: () -> Void
+        ) -> LockstepError? {
+            defer { queryCheck.end() }
+            let before = queryCheck.state(of: actor)
+            run()
+            return queryCheck.change(of: before, by: method, kind, on: actor, logger)
+        }
+    #endif
+
+    // MARK: - Passing pending updates
+
+    /// Forgets the keys of all pending updates, because the replica is loaded anew.
+    func forgetMarks() { pendingKeys = PendingKeys() }
+
+    var leasedState: LeasedState {
+        LeasedState(reads: self, actor: instance.actor, keyFinder: system.keyFinder, time: system.timeOfLastUpdate)
+    }
+
+    func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? { hasDeliveredAll ? leasedState : nil }
+
+    func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? {
+        guard let finder = system.keyFinder else { return nil }
+        nonisolated(unsafe) let reads = self
+        nonisolated(unsafe) let shard = finder
+        pendingKeys.noteApplied(applied)
+        for record in records { instance.actor.inIsolation { reads.markKeys(of: record, shard, on: $0) } }
+        return pendingKeys.containsAll ? nil : pendingKeys
+    }
+
+    func answer(_ queries: [OutgoingQuery], passing marks: PendingKeys) {
+        guard let finder = system.keyFinder else {
+            preconditionFailure("only a replica that has marked keys may pass updates")
+        }
+        nonisolated(unsafe) let reads = self
+        nonisolated(unsafe) let shard = finder
+        system.passedKeys = marks
+        instance.actor.inIsolation { actor in
+            for query in queries { reads.answerIfUnmarked(query, shard, on: actor) }
+        }
+        system.passedKeys = nil
+    }
+
+    private func markKeys(of record: LogRecord, _ finder: any KeyFinder, on actor: isolated Actor) {
+        pendingKeys.time = Timestamp(nanoseconds: record.end.time)
+        record.forEachEntry { entry in
+            pendingKeys.mark(
+                entry.kind == .update ? keys(of: entry.payload, finder, on: actor) : nil, until: record.end.index)
+        }
+    }
+
+    /// Returns the keys of all calls in a message; nil if the message may use any state.
+    private func keys(of message: UnsafeRawBufferPointer, _ finder: any KeyFinder, on actor: isolated Actor)
+        -> [UInt64]?
+    {
+        guard let header = CallHeader(message) else { return nil }
+        switch header.kind {
+        case .call, .clientCall, .forwarded, .askedQuery: break
+        case .session where !(actor is any ClientAware), .tick: return []
+        case .part where MessagePart(message)?.isLast == false: return []
+        default: return nil
+        }
+        system.beginQuery(from: system.place)
+        defer { system.end() }
+        var all: [UInt64]? = []
+        CallList.forEach(of: header.method, in: header.arguments(in: message)) { method, arguments in
+            guard all != nil else { return }
+            var call = Delivery(method, arguments, nil)
+            if let keys = finder.keys(of: &call, deliver: { actor.deliver(&$0) }) { all? += keys } else { all = nil }
+        }
+        return all
+    }
+
+    /// Runs a query of unmarked keys, and gives the caller its outcome unless the query has looked at the context. Every update
+    /// changes the context, so a caller could see the time go back from one replica to the next.
+    private func answerIfUnmarked(_ query: OutgoingQuery, _ finder: any KeyFinder, on actor: isolated Actor) {
+        func attempt(_ payload: [UInt8], _ content: OutgoingQuery.Content, _ reply: PendingReply) -> Bool {
+            guard !query.reply.isAnswered, let keys = payload.withUnsafeBytes({ self.keys(of: $0, finder, on: actor) }),
+                !keys.contains(where: pendingKeys.contains)
+            else { return false }
+            system.wasContextRead = false
+            answer(OutgoingQuery(content: content, way: query.way, deadline: query.deadline, reply: reply), on: actor)
+            guard finder.toleratesEarlierContext || !system.wasContextRead else { return false }
+            metrics.noteBatch(updates: 0, queries: 1)
+            return true
+        }
+        let outcome = PendingReply()
+        switch query.content {
+        case .call(let payload):
+            if attempt(payload, query.content, outcome) { query.reply.answer(like: outcome) }
+        case .asked(let call):
+            let trial = MemberCall(
+                caller: call.caller, group: call.group, view: call.view, way: call.way, deadline: call.deadline,
+                payload: call.payload, reply: { outcome.succeed($0) })
+            // The outcome is never an error, because a `MemberReply` has its own failures.
+            guard attempt(call.payload, .asked(trial), PendingReply()), let reply: MemberReply = try? outcome.outcome()
+            else { return }
+            call.reply(reply)
+            query.reply.succeed(())
+        case .wait, .nothing: break
+        }
+    }
+}
