@@ -114,7 +114,7 @@ extension GroupRegistry {
         do {
             try await channel.open {
                 let runner: any RunnerHost =
-                    if let thread { ThreadedReplica(thread, channel.queue, replica) } else { replica() }
+                    if let thread { ThreadedReplica(thread, channel.queue.bulk, replica) } else { replica() }
                 guard let log else { return runner.makeFeatures() }
                 return DurableReplica(runner, log, channel.queue).makeFeatures()
             }

@@ -84,7 +84,8 @@ package struct HeldLog: Sendable {
 extension ShardEngine {
     /// Returns the log if this member is a holder in a view that is not wedged, which is the condition of a leased query too.
     fileprivate func heldLog(of origin: UInt64) -> HeldLog? {
-        guard !hasFailed, backlog == nil, let durable = durable as? DurableReplica, let session = durable.session, let holders = durable.holders,
+        guard !hasFailed, backlog == nil, let durable = durable as? DurableReplica, let session = durable.session,
+            let holders = durable.holders,
             let active = active?.place, active.value.mayChange, holders & 1 << UInt64(active.value.part.layout.me) != 0
         else { return nil }
         return HeldLog(

@@ -32,7 +32,9 @@ extension Node {
         var effects = 0
         for channel in registry.hosted where await channel.state == .active {
             // A raw group has no work, and neither has a replica that has just ended.
-            guard let work = try? await channel.onActor({ ($0.replanTimers(), $0.effectCounts.outbox) }) else { continue }
+            guard let work = try? await channel.onActor({ ($0.replanTimers(), $0.effectCounts.outbox) }) else {
+                continue
+            }
             effects += work.1
             guard let due = work.0 else { continue }
             dues.append(due)

@@ -178,7 +178,9 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
         watch.noteRunning(header.method, size: message.payload.count)
         let start = watch.beginTrial(of: header.method)
         defer { if let start { watch.endTrial(of: header.method, begunAt: start) } }
-        guard header.kind == .call, header.baggageSize == 0, header.method != RuntimeMethod.batch, !audit.comparesResults else {
+        guard header.kind == .call, header.baggageSize == 0, header.method != RuntimeMethod.batch,
+            !audit.comparesResults
+        else {
             return run(header, message, pending, stampedBy: header, on: actor)
         }
         // Nearly all messages are such calls, so they take the shortest path.

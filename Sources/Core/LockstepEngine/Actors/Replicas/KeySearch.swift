@@ -28,8 +28,7 @@ struct KeySearch {
     private let sketches: AsyncStream<KeySketch>.Continuation
 
     /// Sends the sketch of a collection, and then compares the sketches that ``add(_:of:)`` is given.
-    init(in collection: any StateCollection, named property: String, at version: UInt64, _ queue: SendQueue)
-    {
+    init(in collection: any StateCollection, named property: String, at version: UInt64, _ queue: SendQueue) {
         let (others, sketches) = AsyncStream.makeStream(of: KeySketch.self)
         self.version = version
         self.sketches = sketches

@@ -111,7 +111,9 @@ final class ReplicaAudit<Actor: ReplicatedActor>: AuditRunner {
         if !hasher.isFull {
             publish(StateAudit.Hash(hasher: hasher, version: updates, began: began, ended: now()))
         } else {
-            ofLargeState.begin(version: updates) { InstanceState<Actor>.captureHash(of: actor, leaveOutLargeProperties) }
+            ofLargeState.begin(version: updates) {
+                InstanceState<Actor>.captureHash(of: actor, leaveOutLargeProperties)
+            }
         }
         delay = now() - began
         watch.beginTiming()

@@ -60,7 +60,9 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
             offset += entry.size
             note?.mark(index)
             defer {
-                database?.endEntry(of: InstanceState<Actor>.storedProperties(of: actor), viewIndex: entry.kind == .update ? nil : index)
+                database?.endEntry(
+                    of: InstanceState<Actor>.storedProperties(of: actor), viewIndex: entry.kind == .update ? nil : index
+                )
             }
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {
@@ -109,9 +111,11 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
     }
 
     func captureLogged() -> LoggedState {
-        let header = LoggedState.Header(updates: counts.value.updates, level: Actor.cachedSchema.level, view: loggedView)
+        let header = LoggedState.Header(
+            updates: counts.value.updates, level: Actor.cachedSchema.level, view: loggedView)
         guard let database = system.database else { return LoggedState(header, instance.captureState()) }
-        let checkpoint = database.beginCheckpoint(of: instance.actor.inIsolation(InstanceState<Actor>.storedProperties(of:)))
+        let checkpoint = database.beginCheckpoint(
+            of: instance.actor.inIsolation(InstanceState<Actor>.storedProperties(of:)))
         return LoggedState(header, instance.captureState(), checkpoint)
     }
 

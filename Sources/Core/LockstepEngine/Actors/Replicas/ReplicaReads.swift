@@ -7,7 +7,9 @@ import Logging
 final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner {
     private var pendingKeys = PendingKeys()
     /// The methods that a member may call here alone, by their numbers.
-    private lazy var kindsToMembers = Actor.cachedSchema.methodsByNumber.mapValues(\.kind).filter { $0.value != .update }
+    private lazy var kindsToMembers = Actor.cachedSchema.methodsByNumber.mapValues(\.kind).filter {
+        $0.value != .update
+    }
     #if DEBUG
         private var queryCheck = QueryCheck()
     #endif

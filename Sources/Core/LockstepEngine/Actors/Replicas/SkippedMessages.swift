@@ -42,7 +42,9 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         if header.kind == .timer, let place: EffectID.Place = try? header.origin(of: message.payload) {
             report(skippedTimer: place, error)
         } else {
-            instance.actor.inIsolation { skipper.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
+            instance.actor.inIsolation {
+                skipper.settle(header, message.payload, from: message.sender, error, reply, on: $0)
+            }
         }
         guard MessagePart(message.payload)?.isLast != false else { return }
         logger.error(

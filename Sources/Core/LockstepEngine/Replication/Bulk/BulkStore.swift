@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepProtocol
 import Synchronization
 
 /// A bug in bulk transfers that a simulation injects, to see that its checkers notice.
@@ -180,6 +181,13 @@ package final class BulkStore: Sendable {
             ($0.messages.removeValue(forKey: descriptor.id), $0.mapped[descriptor.buffer])
         }
         return kept?.bytes ?? buffer?.read(descriptor)
+    }
+
+    /// Returns the message that a payload stands for, once; nil if the payload is no descriptor.
+    func take(describedBy payload: UnsafeRawBufferPointer) throws(ProtocolError) -> SharedBytes? {
+        guard let descriptor = BulkDescriptor(payload) else { return nil }
+        guard let bytes = take(descriptor) else { throw .missingMessage }
+        return bytes
     }
 
     /// Keeps a message whose blocks have all arrived.

@@ -35,29 +35,30 @@ package final class DiskBoard: Sendable {
         state.withLock { $0.complaints.view == view ? $0.complaints.complaints : Complaints() }
     }
 
-    /// Takes the pressures that the members publish, and lets the poller with the catalogue decide. Call it at each heartbeat.
-    func note(_ pressures: [UInt64: DiskPressure], at time: Int64, decidingOn poller: Poller) {
-        let isDue = state.withLock { state in
+    /// Takes the pressures that the members publish. Call it at each heartbeat.
+    ///
+    /// - Returns: True if a decision is due. The poller with the catalogue must then call ``decide(in:_:expectedNodes:)``.
+    func note(_ pressures: [UInt64: DiskPressure], at time: Int64) -> Bool {
+        state.withLock { state in
             if max(state.pressures.count, pressures.count) > 1 { state.graceEnd = time + Self.gracePeriod.nanoseconds }
             let hasChanged = exchange(&state.pressures, with: pressures) != pressures
             guard let next = state.nextDecision, hasChanged || !pressures.isEmpty && time >= next else { return false }
             state.nextDecision = nil
             return true
         }
-        if isDue { poller.run { [self] in decide(in: $0) } }
     }
 
-    private func decide(in loop: PollerLoop) {
+    /// Decides about the last pressures, and begins or ends the refusals.
+    func decide(in view: ClusterView, _ catalogue: CatalogueState, expectedNodes: Int) {
         let (pressures, graceEnd) = state.withLock { state in
             state.nextDecision = Self.interval.deadline
             return (state.pressures, state.graceEnd)
         }
-        let short = loop.view.members.filter { pressures[$0.incarnation, default: .normal] >= .short }
+        let short = view.members.filter { pressures[$0.incarnation, default: .normal] >= .short }
         // Equal disks fill at about the same time. A demotion would then only keep the deletions from that member.
         let dispensable = short.first { member in
             pressures.count == 1 && now() >= graceEnd
-                && loop.catalogue.state.mayDemote(
-                    member, isStuck: false, in: loop.view, expected: loop.poller.lags.limits.expectedNodes)
+                && catalogue.mayDemote(member, isStuck: false, in: view, expected: expectedNodes)
         }
         var demotable = PeerSet()
         if let dispensable, pressures[dispensable.incarnation, default: .normal] >= .full {
@@ -69,7 +70,7 @@ package final class DiskBoard: Sendable {
                 error: .diskNearlyFull(on: short.map(\.name)), allowsRemovals: !pressures.values.contains(.exhausted))
         }
         let refuseGrowth = state.withLock { state in
-            state.complaints = (loop.view.number, Complaints(observed: demotable, demotable: demotable))
+            state.complaints = (view.number, Complaints(observed: demotable, demotable: demotable))
             return exchange(&state.refusal, with: refusal) == refusal ? nil : state.refuseGrowth
         }
         refuseGrowth?(refusal)

@@ -326,7 +326,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     }
 
     package func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? {
-        guard readsAsHolder(at: place), let session, var state = actorQueries.lendState(place: place, hasDeliveredAll: true)
+        guard readsAsHolder(at: place), let session,
+            var state = actorQueries.lendState(place: place, hasDeliveredAll: true)
         else { return nil }
         let persisted = session.persisted
         if persisted > applied.index {
@@ -349,7 +350,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         guard persisted > applied.index else { return answerNow(queries) }
         let records = takeUnmarkedRecords(upTo: persisted)
         runner.command { [applied] runner in
-            guard !session.hasEnded, let marks = runner?.leasedReads.markKeys(of: records, after: applied.index) else { return }
+            guard !session.hasEnded, let marks = runner?.leasedReads.markKeys(of: records, after: applied.index) else {
+                return
+            }
             runner?.leasedReads.answer(queries, passing: marks)
         }
         // A dedicated thread answers later, and then skips the queries here.
@@ -401,7 +404,11 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     package func execute(_ message: KeptMessage) { message.withMessage { order($0, nil) } }
 
     package func setRunsEffects(_ runsEffects: Bool) {
-        if isIdle || session == nil { actorEffects.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
+        if isIdle || session == nil {
+            actorEffects.setRunsEffects(runsEffects)
+        } else {
+            hold(.runsEffects(runsEffects))
+        }
     }
 
     package func driveEffects() -> Int64? {
@@ -409,7 +416,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         return isFenced ? Duration.milliseconds(100).deadline : actorEffects.driveEffects()
     }
 
-    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.command { body($0?.replica) } }
+    package func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) {
+        runner.command { body($0?.replica) }
+    }
 
     // MARK: - Views
 

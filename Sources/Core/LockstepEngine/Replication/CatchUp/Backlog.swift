@@ -43,13 +43,13 @@ package struct Backlog {
     var isPromising: Bool { hasState && !isDiscarding }
 
     /// Stores the deliverable messages; returns false if there are none, or there is no room.
-    mutating func keep(from core: inout OrderedMulticast, _ queue: SendQueue, isEnding: Bool = false)
+    mutating func keep(from core: inout OrderedMulticast, _ bulk: BulkStore?, isEnding: Bool = false)
         throws(ProtocolError) -> Bool
     {
         var hasKept = false
         while isEnding || hasRoom, let message = try core.next() {
             hasKept = true
-            let kept = try KeptMessage(message, of: queue)
+            let kept = try KeptMessage(message, from: bulk)
             if isDiscarding { continue }
             if dropsMessages { dropMessages() }
             rounds?.noteMessage(bytes: Self.size(of: kept))
@@ -138,40 +138,5 @@ package struct Backlog {
                 message.withMessage { features.requiredSkipper.skip($0, nil) }
             }
         }
-    }
-}
-
-/// A message that was copied out of its sender's ring, and for which no caller on this node waits.
-package struct KeptMessage: Sendable {
-    let sender: Int
-    let position: UInt64
-    let payload: [UInt8]
-    /// The large update that the payload stands for, if any.
-    private var bulk: SharedBytes?
-
-    init(sender: Int, position: UInt64, payload: [UInt8]) {
-        self.sender = sender
-        self.position = position
-        self.payload = payload
-    }
-
-    init(_ message: OrderedMulticast.Message) {
-        self.init(sender: message.sender, position: message.position, payload: Array(message.payload))
-    }
-
-    /// Copies a message of the present view. A descriptor takes its update along.
-    init(_ message: OrderedMulticast.Message, of queue: SendQueue) throws(ProtocolError) {
-        self.init(message)
-        bulk = try queue.takeBulk(message.payload)
-    }
-
-    var byteCount: Int { bulk?.count ?? payload.count }
-
-    /// Calls `body` with the message in the form in which it was delivered.
-    func withMessage(_ body: (OrderedMulticast.Message) -> Void) {
-        func run(_ bytes: UnsafeRawBufferPointer) {
-            body(OrderedMulticast.Message(sender: sender, position: position, payload: bytes))
-        }
-        if let bulk { bulk.lend(to: run) } else { payload.withUnsafeBytes(run) }
     }
 }

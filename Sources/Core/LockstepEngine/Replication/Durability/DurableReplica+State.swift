@@ -23,7 +23,9 @@ extension DurableReplica {
         }
     }
 
-    package var continuedSession: LogSession? { session?.awaitsEntries.load(ordering: .relaxed) == true ? session : nil }
+    package var continuedSession: LogSession? {
+        session?.awaitsEntries.load(ordering: .relaxed) == true ? session : nil
+    }
 
     package func restore(
         from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void

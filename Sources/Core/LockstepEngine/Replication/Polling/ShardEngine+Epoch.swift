@@ -232,11 +232,15 @@ extension ShardEngine.Active {
         at trim: Decision.Trim, _ features: ReplicaFeatures, _ queue: SendQueue, _ backlog: inout Backlog?
     ) throws(ProtocolError) {
         try core.end(at: trim.position)
-        let isKept = try backlog?.keep(from: &core, queue, isEnding: true) != nil
+        let isKept = try backlog?.keep(from: &core, queue.bulk, isEnding: true) != nil
         if !isKept { while try features.replica.deliver(from: &core, own: &own) {} }
         guard trim.skipsNext else { return }
         try core.skipNext { message in
-            if isKept { backlog?.keep(skipped: message) } else { features.requiredSkipper.skip(message, own.take(message)) }
+            if isKept {
+                backlog?.keep(skipped: message)
+            } else {
+                features.requiredSkipper.skip(message, own.take(message))
+            }
         }
     }
 

@@ -4,14 +4,14 @@ import LockstepProtocol
 /// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
 package final class ThreadedReplica: Replica {
     private let thread: DedicatedThread
-    private let queue: SendQueue
+    private let bulk: BulkStore?
     /// True if messages are taken beyond the backlog's limit, because the view ends.
     private var takesAll = false
 
     /// Makes a replica on a dedicated thread that has started.
-    package init(_ thread: DedicatedThread, _ queue: SendQueue, _ make: @escaping @Sendable () -> ActorRunner) {
+    package init(_ thread: DedicatedThread, _ bulk: BulkStore?, _ make: @escaping @Sendable () -> ActorRunner) {
         self.thread = thread
-        self.queue = queue
+        self.bulk = bulk
         thread.host(make)
     }
 
@@ -22,7 +22,7 @@ package final class ThreadedReplica: Replica {
             while room > 0 {
                 guard let message = try core.next() else { return hasDelivered }
                 hasDelivered = true
-                let kept = try KeptMessage(message, of: queue)
+                let kept = try KeptMessage(message, from: bulk)
                 let inFlight = own.take(message)
                 if own.isCanary { holdResults() }
                 room -= thread.put(DedicatedThread.Message(kept: kept, waiting: inFlight))
@@ -67,7 +67,8 @@ extension ThreadedReplica: CanaryRunner, MessageSkipper {
     func showResults() { thread.command { $0?.canary.showResults() } }
 
     func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
-        thread.command { [kept = KeptMessage(message)] runner in kept.withMessage { runner?.skipper.skip($0, inFlight) } }
+        thread.command { [kept = KeptMessage(message)] runner in kept.withMessage { runner?.skipper.skip($0, inFlight) }
+        }
     }
 }
 

@@ -298,7 +298,7 @@ extension ShardEngine.Active {
         }
         let hasPushed = push(to: fabric)
         if part.canary != nil { core.followCanary() }
-        if try backlog?.keep(from: &core, queue) != nil {
+        if try backlog?.keep(from: &core, queue.bulk) != nil {
             return (hasPushed || hasSent || core.owesRelease, false)
         }
         let mayRun = !(needsLease && core.hasStable && !mayDeliver(queue.poller.lease))

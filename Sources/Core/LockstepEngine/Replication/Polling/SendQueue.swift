@@ -14,7 +14,7 @@ package final class SendQueue: Sendable {
     /// Nil if longer messages are refused.
     let parts: PartBudget?
     /// Nil if longer messages travel only in parts.
-    let bulk: BulkStore?
+    package let bulk: BulkStore?
     /// Longer messages are written without the lock.
     private static let writtenUnderLockMax = 1024
     /// The calls of this node that all members answer.

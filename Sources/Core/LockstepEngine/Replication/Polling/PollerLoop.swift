@@ -102,7 +102,8 @@ package final class PollerLoop {
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
-        let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
+        let engine = ShardEngine(
+            group: CatalogueShard.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
         add(engine, at: CatalogueShard.index)
         beginSpreading()
     }

@@ -46,8 +46,6 @@ extension SendQueue {
 
     /// Returns the update that a descriptor of the present view stands for; nil for any other message.
     func takeBulk(_ payload: UnsafeRawBufferPointer) throws(ProtocolError) -> SharedBytes? {
-        guard let bulk, let descriptor = BulkDescriptor(payload) else { return nil }
-        guard let bytes = bulk.take(descriptor) else { throw .missingMessage }
-        return bytes
+        try bulk?.take(describedBy: payload)
     }
 }

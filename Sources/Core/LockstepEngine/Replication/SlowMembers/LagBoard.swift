@@ -50,34 +50,17 @@ package final class LagBoard: Sendable {
     }
 
     /// Returns true if one of the pollers is in a long step, or is catching up after one. Call it at each heartbeat.
-    func isBusy(_ pollers: [Poller], at now: Int64) -> Bool {
+    func isBusy(_ pollers: [PollerProgress], at now: Int64) -> Bool {
         state.withLock { state in
-            for poller in pollers {
-                let progress = poller.progress.snapshot
-                guard !progress.isParked, let step = state.steps[poller.index], step.number == progress.steps else {
-                    state.steps[poller.index] = Step(number: progress.steps, since: now)
+            for (index, poller) in pollers.enumerated() {
+                let progress = poller.snapshot
+                guard !progress.isParked, let step = state.steps[index], step.number == progress.steps else {
+                    state.steps[index] = Step(number: progress.steps, since: now)
                     continue
                 }
                 if now - step.since >= limits.standstill / 2 { state.busyUntil = now + 2 * limits.standstill }
             }
             return now < state.busyUntil
         }
-    }
-}
-
-extension Pollers {
-    /// The nodes that were put in quarantine and have not returned, by name.
-    package var quarantines: [ClusterView.Quarantine] {
-        lags.quarantineBook.withLock(\.self).quarantines(at: clock.nanoseconds, first: lags.limits.quarantine)
-    }
-
-    /// Tells the membership's machine which members the pollers complain of, whether a poller is in a long step, and how full the disk is.
-    package func reportLags(to machine: inout MembershipMachine) {
-        let time = now()
-        let view = machine.view.number
-        machine.diskPressure = log?.diskWatch.pressure ?? .normal
-        disks.note(machine.diskPressures, at: time, decidingOn: first)
-        machine.note(lags.complaints(in: view, at: time).union(disks.complaints(in: view)))
-        machine.noteBusy(lags.isBusy(all, at: time))
     }
 }
