@@ -17,12 +17,12 @@ package protocol Fabric: AnyObject {
     /// order.
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int)
 
-    /// Rings a doorbell at peers, after earlier pushes on the partition: `doorbell` names the changed shard, so that a
+    /// Rings a doorbell at peers, after earlier pushes on the partition: `doorbell` names the changed group, so that a
     /// peer's turn checks only that one. Peers that sleep are woken; where pushes are visible at once, only if
     /// `isNeeded` says so, which is called after a full fence and may be skipped if no peer sleeps.
     ///
     /// Where ringing costs a push, new data does not ring the doorbell that rang last at that peer: the peer keeps
-    /// polling that shard (``watchedDoorbells``).
+    /// polling that group (``watchedDoorbells``).
     func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
 
     /// Sends pending pushes without waking the peers: for peers that are known to poll.
@@ -72,7 +72,7 @@ extension Fabric {
 
 /// A number below ``Doorbell/all``, agreed between the nodes, that identifies the data that has changed.
 package enum Doorbell {
-    /// The doorbell that tells a reader to check every shard.
+    /// The doorbell that tells a reader to check every group.
     package static let all = 1 << 16 - 1
 }
 

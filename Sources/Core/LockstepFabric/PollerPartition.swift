@@ -1,4 +1,4 @@
-/// The partition that carries a shard's messages: a number below ``PollerPartition/count``, equal on all members. Each
+/// The partition that carries a group's messages: a number below ``PollerPartition/count``, equal on all members. Each
 /// poller of a node has its share of the partitions, and pushes on one partition stay in order.
 package enum PollerPartition {
     /// The number of partitions. A node's number of pollers is a power of two up to this.

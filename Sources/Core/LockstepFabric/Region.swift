@@ -6,7 +6,7 @@ import Synchronization
 /// A handle to memory that the fabric owns: it is valid as long as the fabric lives. Offsets are in bytes from the
 /// start of the region and mean the same in every ``Mirror`` of it.
 ///
-/// `@unchecked Sendable`: the memory is written by the poller of the shard that an offset belongs to, and by tasks that
+/// `@unchecked Sendable`: the memory is written by the poller of the group that an offset belongs to, and by tasks that
 /// have claimed a part of its ring.
 @usableFromInline
 package struct Region: @unchecked Sendable {

@@ -1,10 +1,10 @@
 import LockstepFabric
 
-/// The member of a shard that runs each message before the others, so that a message at which a process ends costs one process.
+/// The member of a group that runs each message before the others, so that a message at which a process ends costs one process.
 ///
 /// `docs/internals/membership.md` has the rules. The models `canary.pml` and `announcements.pml` check them.
 package struct Canary: Sendable {
-    /// The member's place in the shard.
+    /// The member's place in the group.
     package let place: Int
     /// True if the canary announces each message, and runs it when all members have echoed the announcement. False if it only notes
     /// the message in its memory, which the members of one host can read after its process has ended.

@@ -1,4 +1,4 @@
-/// One member's limit on the messages that may run, in a shard that may have a ``Canary``.
+/// One member's limit on the messages that may run, in a group that may have a ``Canary``.
 ///
 /// The multicast asks the gate before it hands over a message. Without a canary the gate is always open. With a canary,
 /// `OrderedMulticast+Canary.swift` moves the gate as the counters of the members allow.
@@ -14,7 +14,7 @@ struct CanaryGate: Sendable {
     /// The stable position for which every message that may run has been taken.
     private var restedAt: UInt64 = 0
 
-    /// - Parameter member: This member's place in the shard.
+    /// - Parameter member: This member's place in the group.
     init(of member: Int, canary: Canary?) {
         self.canary = canary
         isCanary = canary?.place == member
@@ -23,10 +23,10 @@ struct CanaryGate: Sendable {
         cleared = waits ? 0 : .max
     }
 
-    /// True if the shard has a canary.
+    /// True if the group has a canary.
     var hasCanary: Bool { canary != nil }
 
-    /// True if the shard has a canary that announces each message.
+    /// True if the group has a canary that announces each message.
     var hasAnnouncements: Bool { canary?.announces == true }
 
     /// True if every stable message may run.

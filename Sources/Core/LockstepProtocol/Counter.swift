@@ -33,7 +33,7 @@ package enum Counter {
     }
 }
 
-/// The counters of one member in one shard, which only the member writes: a cache line that others poll, and two that they read
+/// The counters of one member in one group, which only the member writes: a cache line that others poll, and two that they read
 /// now and then.
 package enum CounterRow {
     package static let size = 192
@@ -58,6 +58,6 @@ package enum CounterRow {
     static let running = 64
     /// The prefix that the canary has run.
     static let survived = 72
-    /// 1 once the member has wedged the view, in a shard with a canary.
+    /// 1 once the member has wedged the view, in a group with a canary.
     static let wedged = 128
 }

@@ -1,7 +1,7 @@
 import LockstepFabric
 import Synchronization
 
-// Contained execution: the part of a shard's ``Canary``, and that of the members that follow it.
+// Contained execution: the part of a group's ``Canary``, and that of the members that follow it.
 extension OrderedMulticast {
     /// True if this member runs each message before the others.
     package var isCanary: Bool { gate.isCanary }
@@ -11,7 +11,7 @@ extension OrderedMulticast {
 
     // MARK: - At the canary
 
-    /// True if messages may be taken. From when it has wedged to the trim, a member of a shard with a canary takes none.
+    /// True if messages may be taken. From when it has wedged to the trim, a member of a group with a canary takes none.
     @inline(__always)
     mutating func canTake() throws(ProtocolError) -> Bool {
         guard gate.hasCanary, stage != .trimmed else { return true }

@@ -11,7 +11,7 @@ extension OrderedMulticast {
         case trimmed
     }
 
-    /// Freezes the shard, and returns how far this member has received: that never changes again. In a shard with a canary it
+    /// Freezes the group, and returns how far this member has received: that never changes again. In a group with a canary it
     /// returns how far the canary got.
     ///
     /// The host publishes once more, and delivers messages that become stable until it learns the trim; with a canary
@@ -30,7 +30,7 @@ extension OrderedMulticast {
     ///   then the members disagree. Only without a total order may a member have delivered messages that others have
     ///   not received.
     package mutating func end(at trim: UInt64) throws(ProtocolError) {
-        precondition(stage == .wedged, "a shard must be wedged before it ends")
+        precondition(stage == .wedged, "a group must be wedged before it ends")
         guard cursor <= trim || delivery == .senders, trim <= row.received else { throw .wrongTrim(trim) }
         stage = .trimmed
         gate.open()
@@ -46,7 +46,7 @@ extension OrderedMulticast {
         stable = trim
     }
 
-    /// Visits, in order, the messages that a wedged shard has received but not delivered. Other members may have
+    /// Visits, in order, the messages that a wedged group has received but not delivered. Other members may have
     /// delivered them: the trim decides how many count.
     package func forEachUndelivered(_ body: (Message) -> Void) throws(ProtocolError) {
         var messages: [(position: UInt64, sender: Int, bytes: [UInt8])] = []
@@ -84,7 +84,7 @@ extension OrderedMulticast {
     /// The position below which this member has delivered every message.
     package var delivered: UInt64 { cursor }
 
-    /// Returns false if the trim may lie before another member's position: the shard has a canary, and this member
+    /// Returns false if the trim may lie before another member's position: the group has a canary, and this member
     /// reported a lower position at the wedge.
     package func maySkip(to position: UInt64) -> Bool {
         guard gate.hasCanary, let atWedge else { return true }

@@ -22,7 +22,7 @@ extension OrderedMulticast {
 
     /// Returns the least and the greatest persisted index of this member and some others, as of the last ``observe()``.
     ///
-    /// - Parameter members: One bit for each place in the shard.
+    /// - Parameter members: One bit for each place in the group.
     package func persisted(by members: UInt64) -> ClosedRange<UInt64> {
         var least = row.canaryStep
         var most = row.canaryStep
@@ -48,7 +48,7 @@ extension OrderedMulticast {
 
     /// Returns the least and the greatest marked index of this member and some others.
     ///
-    /// - Parameter members: One bit for each place in the shard.
+    /// - Parameter members: One bit for each place in the group.
     package func marked(by members: UInt64) -> ClosedRange<UInt64> {
         var least = marks?.own ?? 0
         var most = least

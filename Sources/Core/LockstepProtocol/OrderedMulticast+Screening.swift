@@ -1,7 +1,7 @@
 // A member may screen each message before it counts as received. A message that one member refuses never becomes
 // stable, so no member runs it, and it lies behind every trim to which that member contributes.
 extension OrderedMulticast {
-    /// The progress of a member that screens the messages of its shard.
+    /// The progress of a member that screens the messages of its group.
     struct Screening {
         /// One reader for each sender, ahead of the one that delivers.
         var readers: [RingReader] = []

@@ -1,7 +1,7 @@
 import LockstepFabric
 import Synchronization
 
-/// One shard at one member: atomic multicast in a total order, from counters that one writer raises and others read.
+/// One group at one member: atomic multicast in a total order, from counters that one writer raises and others read.
 ///
 /// The order is round-robin over the senders: round `r` of the sender at place `i` of `k` is position `r·k + i`. A
 /// round below `sent` without a record is a null, so skipping any number of rounds costs raising one counter. A
@@ -13,7 +13,7 @@ import Synchronization
 @usableFromInline
 package struct OrderedMulticast: ~Copyable, Sendable {
     private let inPlace = InPlace()
-    let layout: ShardLayout
+    let layout: GroupLayout
     let region: Region
     let rules: Rules
     private let keepsOrder: Bool
@@ -38,7 +38,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private var published = Counters()
     /// This member's mark, and the sum of the other members' marks at the last look; nil unless entries wait for marks.
     var marks: (own: UInt64, others: UInt64)?
-    /// Holds back the stable messages that the shard's canary has not survived yet.
+    /// Holds back the stable messages that the group's canary has not survived yet.
     var gate: CanaryGate
     /// The position from which nothing is received yet: `.max` unless this member screens messages.
     var screened = UInt64.max
@@ -77,7 +77,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Another member, and its counters as last read.
     struct Other {
-        /// The member's index in the shard.
+        /// The member's index in the group.
         let member: Int
         /// The member's counter row.
         let row: Mirror
@@ -162,7 +162,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// `@unchecked Sendable`: it points into a copy, or into its sender's memory, which is not written until released.
     @usableFromInline
     package struct Message: @unchecked Sendable {
-        /// The sender's place among the members of the shard.
+        /// The sender's place among the members of the group.
         @usableFromInline package let sender: Int
         /// The message's position in the total order.
         @usableFromInline package let position: UInt64
@@ -182,7 +182,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     ///     this process is stopped, and left out of the view after the next.
     ///   - canary: The member that runs each message before the others. It needs the total order.
     package init(
-        layout: ShardLayout, region: Region, mirrors: [Mirror], delivery: DeliveryOrder = .total, copies: Bool = true,
+        layout: GroupLayout, region: Region, mirrors: [Mirror], delivery: DeliveryOrder = .total, copies: Bool = true,
         canary: Canary? = nil, rules: Rules = .all, nullWindow: UInt64 = 32,
         positionMax: UInt64 = OrderedMulticast.positionMax
     ) {

@@ -33,7 +33,7 @@ package struct Rules: OptionSet, Sendable {
     package static let promise = Rules(rawValue: 1 << 11)
     /// Propose again the proposal accepted in the highest ballot.
     package static let adopt = Rules(rawValue: 1 << 12)
-    /// Trim a shard at the least position that its survivors had received at the wedge.
+    /// Trim a group at the least position that its survivors had received at the wedge.
     package static let trim = Rules(rawValue: 1 << 13)
     /// Decide only on a proposal that a majority accepted in the same ballot.
     package static let sameBallot = Rules(rawValue: 1 << 14)

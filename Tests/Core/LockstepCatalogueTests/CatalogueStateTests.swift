@@ -9,7 +9,7 @@ import Testing
 
 @Suite("The catalogue of groups")
 struct CatalogueStateTests {
-    private let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
+    private let place = GroupPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
 
     private func view(_ number: UInt64, _ names: String, as name: Character) -> ClusterView {
         let members = names.enumerated().map { rank, name in
@@ -257,6 +257,6 @@ struct CatalogueStateTests {
             var reader = WireReader(payload)
             return try reader.read(CatalogueState.self)
         }
-        #expect(copy.part(in: "g", of: view)?.shardID == state.part(in: "g", of: view)?.shardID)
+        #expect(copy.part(in: "g", of: view)?.groupNumber == state.part(in: "g", of: view)?.groupNumber)
     }
 }

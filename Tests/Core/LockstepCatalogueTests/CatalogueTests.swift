@@ -6,41 +6,41 @@ import Testing
 
 @Suite("Validation of group registrations")
 struct CatalogueTests {
-    @Test("Shard memory inside the region is valid")
+    @Test("Group memory inside the region is valid")
     func aPlaceInsideTheRegionIsValid() {
-        #expect(ShardPlace(rows: 8192, rings: 8256, ringSize: 4096).isValid(in: 1 << 20))
-        #expect(ShardPlace(rows: (1 << 20) - 384, rings: 0, ringSize: 1 << 19).isValid(in: 1 << 20))
+        #expect(GroupPlace(rows: 8192, rings: 8256, ringSize: 4096).isValid(in: 1 << 20))
+        #expect(GroupPlace(rows: (1 << 20) - 384, rings: 0, ringSize: 1 << 19).isValid(in: 1 << 20))
     }
 
     @Test("A member that does not send needs no ring")
     func aMemberThatDoesNotSendNeedsNoRing() {
-        #expect(ShardPlace(rows: 8192, rings: 8256, ringSize: 0).isValid(in: 1 << 20))
-        #expect(ShardPlace(rows: 8192, rings: 1 << 20, ringSize: 0).isValid(in: 1 << 20))
+        #expect(GroupPlace(rows: 8192, rings: 8256, ringSize: 0).isValid(in: 1 << 20))
+        #expect(GroupPlace(rows: 8192, rings: 1 << 20, ringSize: 0).isValid(in: 1 << 20))
     }
 
     @Test(
-        "Shard memory that is outside the region, unaligned or of a bad size is invalid",
+        "Group memory that is outside the region, unaligned or of a bad size is invalid",
         arguments: [
-            ShardPlace(rows: -64, rings: 0, ringSize: 4096),
-            ShardPlace(rows: 1 << 20, rings: 0, ringSize: 4096),
-            ShardPlace(rows: 8, rings: 0, ringSize: 4096),
-            ShardPlace(rows: 0, rings: (1 << 20) - 4096, ringSize: 4096),
-            ShardPlace(rows: 0, rings: .max & ~63, ringSize: 4096),
-            ShardPlace(rows: 0, rings: 0, ringSize: 5000),
-            ShardPlace(rows: 0, rings: 0, ringSize: 512),
-            ShardPlace(rows: 0, rings: (1 << 20) + 64, ringSize: 0),
-            ShardPlace(rows: -64, rings: 0, ringSize: 0),
-            ShardPlace(rows: 0, rings: 0, ringSize: .min),
-            ShardPlace(rows: 0, rings: 0, ringSize: 1 << 30),
+            GroupPlace(rows: -64, rings: 0, ringSize: 4096),
+            GroupPlace(rows: 1 << 20, rings: 0, ringSize: 4096),
+            GroupPlace(rows: 8, rings: 0, ringSize: 4096),
+            GroupPlace(rows: 0, rings: (1 << 20) - 4096, ringSize: 4096),
+            GroupPlace(rows: 0, rings: .max & ~63, ringSize: 4096),
+            GroupPlace(rows: 0, rings: 0, ringSize: 5000),
+            GroupPlace(rows: 0, rings: 0, ringSize: 512),
+            GroupPlace(rows: 0, rings: (1 << 20) + 64, ringSize: 0),
+            GroupPlace(rows: -64, rings: 0, ringSize: 0),
+            GroupPlace(rows: 0, rings: 0, ringSize: .min),
+            GroupPlace(rows: 0, rings: 0, ringSize: 1 << 30),
         ])
-    func aPlaceOutsideIsNot(_ place: ShardPlace) {
+    func aPlaceOutsideIsNot(_ place: GroupPlace) {
         #expect(!place.isValid(in: 1 << 20))
     }
 
     @Test("A registration survives encoding, and a truncated one is rejected")
     func aRegistrationSurvivesTheWireAndGarbageDoesNot() throws {
         let schema = ActorSchema(type: "Ledger", methods: [])
-        let place = ShardPlace(rows: 8192, rings: 8256, ringSize: 4096)
+        let place = GroupPlace(rows: 8192, rings: 8256, ringSize: 4096)
         let update = CatalogueUpdate.host(Registration(group: "g", schema: schema, place: place))
         let bytes = try update.encoded().bytes
         guard case .host(let read) = try bytes.withUnsafeBytes({ try CatalogueUpdate($0) }) else {

@@ -25,7 +25,7 @@ struct ViewWishTests {
         Registration(
             group: group, schema: ActorSchema(type: "Ledger", methods: []),
             plan: ReplicaPlacement.replicas(3, atLeast: least).plan,
-            place: ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096))
+            place: GroupPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096))
     }
 
     /// Returns a cluster in which two members run two groups, and a third member has hosted only the first group.

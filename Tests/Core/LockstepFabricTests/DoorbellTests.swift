@@ -42,7 +42,7 @@ struct DoorbellTests {
     }
 
     @Test(
-        "A reader that misses doorbells is told to check every shard",
+        "A reader that misses doorbells is told to check every group",
         arguments: [1, 2, Doorbell.countMax, 5 * Doorbell.countMax])
     func lapped(excess: Int) {
         ring(1)

@@ -48,7 +48,7 @@ struct FabricLinkTests {
         #expect(doorbells(of: poller).isEmpty)
     }
 
-    @Test("A repeated doorbell is omitted while the peer keeps polling that shard")
+    @Test("A repeated doorbell is omitted while the peer keeps polling that group")
     func watchedDoorbells() throws {
         let pair = try Pair(name: "standing", .copied)
         let pusher = pair.fabric(0)

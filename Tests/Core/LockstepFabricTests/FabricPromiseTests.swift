@@ -129,7 +129,7 @@ struct FabricPromiseTests {
         #expect(doorbells.isEmpty)
     }
 
-    @Test("Doorbells arrive in order, or merge into one for all shards", arguments: FabricKind.allCases)
+    @Test("Doorbells arrive in order, or merge into one for all groups", arguments: FabricKind.allCases)
     func doorbells(kind: FabricKind) throws {
         let pair = try Pair(name: "doorbells", kind)
         let first = pair.fabric(0)

@@ -47,7 +47,7 @@ struct StateExchangeTests {
         let mesh = Mesh()
         mesh.connected.withLock { $0 = [2, 3] }
         let exchange = try makeExchange(mesh)
-        exchange.ask(sources, for: "ledger", shard: 1, in: 1)
+        exchange.ask(sources, for: "ledger", groupIndex: 1, in: 1)
         #expect(mesh.asked == [2])
         mesh.connected.withLock { $0 = [3] }
         exchange.noteDisconnected(2)
@@ -60,7 +60,7 @@ struct StateExchangeTests {
     func stateIsRequestedWhenASourceReconnects() async throws {
         let mesh = Mesh()
         let exchange = try makeExchange(mesh)
-        exchange.ask(sources, for: "ledger", shard: 1, in: 1)
+        exchange.ask(sources, for: "ledger", groupIndex: 1, in: 1)
         while mesh.called.withLock({ Set($0) }) != [2, 3] { await Task.yield() }
         #expect(mesh.asked.isEmpty)
         mesh.connected.withLock { $0 = [3] }

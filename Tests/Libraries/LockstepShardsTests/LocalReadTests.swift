@@ -134,8 +134,8 @@ struct LocalReadTests {
             try await meters[1].tick()
             let channel = try cluster["a"].lifecycle.incarnation.registry.channel(to: "meters/0")
             let query = OutgoingQuery(content: .nothing, way: .leased, deadline: .max, reply: PendingReply())
-            try await channel.onPoller { loop, shard in
-                let replica = loop.replica(shard: shard) as? DurableReplica
+            try await channel.onPoller { loop, groupIndex in
+                let replica = loop.replica(groupIndex: groupIndex) as? DurableReplica
                 let discarded = DispatchSemaphore(value: 0)
                 replica?.runner.command { _ in discarded.wait() }
                 replica?.answer([query])

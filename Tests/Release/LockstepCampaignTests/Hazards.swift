@@ -26,8 +26,8 @@ extension ClusterScenario {
             Timed(1_000, .leave(node: 4)), Timed(2_000 + Int64(seed % 60), .pause(node: 0, duration: 9_000)),
             Timed(7_500, .leave(node: 1)),
         ]
-        events += (0..<4).map { Timed(2_000, .updates(node: $0, shard: 0, count: 20)) }
-        events += (2..<4).map { Timed(8_500, .updates(node: $0, shard: 0, count: 20)) }
+        events += (0..<4).map { Timed(2_000, .updates(node: $0, group: 0, count: 20)) }
+        events += (2..<4).map { Timed(8_500, .updates(node: $0, group: 0, count: 20)) }
         return ClusterScenario(founders: 5, events: events, isCoherent: true, healTime: 11_500)
     }
 
@@ -42,7 +42,7 @@ extension ClusterScenario {
         ]
         for time in stride(from: start, to: start + 2_500, by: 250) {
             events += [
-                Timed(time, .updates(node: 1, shard: 0, count: 1)), Timed(time, .query(node: 0, shard: 0, .leased)),
+                Timed(time, .updates(node: 1, group: 0, count: 1)), Timed(time, .query(node: 0, group: 0, .leased)),
             ]
         }
         return ClusterScenario(founders: 3, events: events, breakAfter: 500, healTime: 16_000)
@@ -52,7 +52,7 @@ extension ClusterScenario {
     static var readersInAMinority: ClusterScenario {
         let sides = [[0, 1, 2], [3, 4]]
         var events = [0, 1].map { Timed(1_000, .cut(from: sides[$0], to: sides[1 - $0], duration: 20_000)) }
-        events += [0, 3].map { Timed(8_000, .updates(node: $0, shard: 0, count: 1)) }
+        events += [0, 3].map { Timed(8_000, .updates(node: $0, group: 0, count: 1)) }
         var scenario = ClusterScenario(founders: 5, events: events, healTime: 25_000)
         scenario.readers = [1, 2]
         return scenario
@@ -64,7 +64,7 @@ extension ClusterScenario {
     ) {
         let plain = ClusterScenario(founders: founders, events: events)
         self.init(
-            nodeCount: founders, founderCount: founders, shardSizes: [.max], events: events,
+            nodeCount: founders, founderCount: founders, groupSizes: [.max], events: events,
             delays: delays ?? plain.delays, isCoherent: isCoherent, paces: plain.paces, breakAfter: breakAfter,
             settings: plain.settings, healTime: healTime)
     }

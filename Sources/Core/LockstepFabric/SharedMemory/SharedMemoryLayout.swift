@@ -84,7 +84,7 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
 
 /// A doorbell that was rung, in a word: its sequence count in the upper bits, its number in the lower 16.
 extension Doorbell {
-    /// The number of doorbells kept; a reader that falls further behind checks every shard.
+    /// The number of doorbells kept; a reader that falls further behind checks every group.
     static let countMax = 1024
 
     static func pack(_ count: UInt64, _ number: Int) -> UInt64 { count << 16 | UInt64(number) }

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// One view's decision on the next: the surviving members, the new members, and how far each shard got.
+/// One view's decision on the next: the surviving members, the new members, and how far each group got.
 package struct Decision: Hashable, Sendable {
     /// The members that go on. They were all wedged, so they hold everything that was delivered.
     package var survivors: PeerSet
@@ -15,28 +15,28 @@ package struct Decision: Hashable, Sendable {
     /// The time of the proposal, by the clock of the proposer's host: ``MembershipMachine/hostTime``.
     package var time: UInt64
     package var newcomers: [MemberRecord]
-    /// For each shard, the position up to which every survivor delivers.
+    /// For each group, the position up to which every survivor delivers.
     package var trims: [Trim]
 
-    /// The position that a shard reached in a view: one word.
+    /// The position that a group reached in a view: one word.
     package struct Trim: Hashable, Sendable {
-        package let shard: Int
+        package let group: Int
         package let position: UInt64
         /// True if the next message is left out, because the canary was in the middle of it when it was lost.
         package let skipsNext: Bool
 
-        package init(shard: Int, position: UInt64, skipsNext: Bool = false) {
-            self.shard = shard
+        package init(group: Int, position: UInt64, skipsNext: Bool = false) {
+            self.group = group
             self.position = position
             self.skipsNext = skipsNext
         }
 
         fileprivate init(word: UInt64) {
-            let word = ShardWord(word: word)
-            self.init(shard: word.shard, position: word.position, skipsNext: word.mark != 0)
+            let word = GroupWord(word: word)
+            self.init(group: word.group, position: word.position, skipsNext: word.mark != 0)
         }
 
-        fileprivate var word: UInt64 { ShardWord(shard: shard, position: position, mark: skipsNext ? 1 : 0).word }
+        fileprivate var word: UInt64 { GroupWord(group: group, position: position, mark: skipsNext ? 1 : 0).word }
     }
 
     // MARK: - Words
@@ -83,30 +83,30 @@ package struct Decision: Hashable, Sendable {
     }
 }
 
-/// A position of a shard, with a mark, in one word.
-struct ShardWord {
-    let shard: Int
+/// A position of a group, with a mark, in one word.
+struct GroupWord {
+    let group: Int
     let position: UInt64
     let mark: UInt64
 
-    /// The exclusive upper bound of shard numbers.
-    private static let shardMax = 1 << 14
+    /// The exclusive upper bound of group numbers.
+    private static let groupMax = 1 << 14
 
-    init(shard: Int, position: UInt64, mark: UInt64) {
+    init(group: Int, position: UInt64, mark: UInt64) {
         precondition(
-            (0..<Self.shardMax).contains(shard) && position <= Counter.countMax && mark < 4,
-            "a shard's number must be below ShardWord.shardMax, and a position one that can be counted"
+            (0..<Self.groupMax).contains(group) && position <= Counter.countMax && mark < 4,
+            "a group's number must be below GroupWord.groupMax, and a position one that can be counted"
         )
-        self.shard = shard
+        self.group = group
         self.position = position
         self.mark = mark
     }
 
     init(word: UInt64) {
-        self.init(shard: Int(word >> 48 & 0x3FFF), position: word & Counter.countMax, mark: word >> 62)
+        self.init(group: Int(word >> 48 & 0x3FFF), position: word & Counter.countMax, mark: word >> 62)
     }
 
-    var word: UInt64 { mark << 62 | UInt64(shard) << 48 | position }
+    var word: UInt64 { mark << 62 | UInt64(group) << 48 | position }
 }
 
 extension MemberRecord {

@@ -4,13 +4,13 @@ import LockstepFabric
 package enum MembershipEffect: Hashable, Sendable {
     /// Push these ranges, one after the other.
     case push([Range<Int>], to: PeerSet)
-    /// Stop sending and receiving in every shard of the view, and then report the received positions:
+    /// Stop sending and receiving in every group of the view, and then report the received positions:
     /// ``MembershipMachine/noteWedged(_:)``. If the view is still being installed, give up its state transfer.
     case wedge(view: UInt64)
     /// Deliver exactly to the trims, drop the rest, and install the next view:
     /// ``MembershipMachine/noteInstalled(_:)``.
     case install(Installation)
-    /// Every member has installed the view. Rings and counter rows of the view before may be written again, so shards
+    /// Every member has installed the view. Rings and counter rows of the view before may be written again, so groups
     /// begin to send.
     case formed(view: UInt64)
     /// Stop: the others go on without this incarnation.
@@ -42,9 +42,9 @@ package struct Installation: Hashable, Sendable {
 
     private var gone: [MemberRecord] { previous.members.filter { !decision.survivors.contains($0.peer) } }
 
-    /// Returns the trim of a shard of the previous view; position 0 if no survivor knew the shard.
-    package func trim(of shard: Int) -> Decision.Trim {
-        decision.trims.first { $0.shard == shard } ?? Decision.Trim(shard: shard, position: 0)
+    /// Returns the trim of a group of the previous view; position 0 if no survivor knew the group.
+    package func trim(of group: Int) -> Decision.Trim {
+        decision.trims.first { $0.group == group } ?? Decision.Trim(group: group, position: 0)
     }
 }
 

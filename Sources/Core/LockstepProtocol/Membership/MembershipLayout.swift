@@ -14,14 +14,14 @@ package struct MembershipLayout: Hashable, Sendable {
     /// Creates a layout.
     ///
     /// - Parameters:
-    ///   - capacity: Room for one word for each shard, and for four or more words for each newcomer.
-    ///   - shardsMax: The number of shards whose wedge report must fit, wherever their replicas are.
-    package init(start: Int, capacity: Int = 1 << 14, shardsMax: Int = 0) {
+    ///   - capacity: Room for one word for each group, and for four or more words for each newcomer.
+    ///   - groupsMax: The number of groups whose wedge report must fit, wherever their replicas are.
+    package init(start: Int, capacity: Int = 1 << 14, groupsMax: Int = 0) {
         precondition(start % 64 == 0, "a row must begin at a multiple of 64 bytes")
         precondition(capacity >= 64, "a row needs room for a decision")
         self.start = start
         self.capacity = capacity
-        reportCapacity = max(capacity, WedgeReport.wordsMax(shards: shardsMax))
+        reportCapacity = max(capacity, WedgeReport.wordsMax(groups: groupsMax))
     }
 
     package var size: Int { slotStart + 2 * slotSize - start }

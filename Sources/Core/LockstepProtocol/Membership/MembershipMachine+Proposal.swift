@@ -57,8 +57,8 @@ extension MembershipMachine {
         return hasHeirs ? leavers : leavers.subtracting(PeerSet([me.peer]))
     }
 
-    /// Returns the leavers that must stay because their shard has a missing member and no survivor. The missing member
-    /// may go on delivering without a lease, since no view begins without a member of the shard.
+    /// Returns the leavers that must stay because their group has a missing member and no survivor. The missing member
+    /// may go on delivering without a lease, since no view begins without a member of the group.
     private func lastReplicas(
         in receivedAtWedge: [Peer: [ReceivedAtWedge]], of compatible: [MemberRecord], _ leavers: PeerSet
     ) -> PeerSet {
@@ -152,31 +152,31 @@ extension MembershipMachine {
         return reports
     }
 
-    /// Returns the trim of each shard that a survivor knows: the least position that its surviving members had received
+    /// Returns the trim of each group that a survivor knows: the least position that its surviving members had received
     /// at the wedge. Delivery needs `received` of all members, so no member has delivered beyond it.
     ///
     /// With a canary the trim is the greatest reported position: no member has run more than the canary had survived.
     private func trims(of survivors: PeerSet, _ receivedAtWedge: [Peer: [ReceivedAtWedge]]) -> [Decision.Trim] {
         var known: [Int: [Peer: ReceivedAtWedge]] = [:]
         for (peer, receivedAtWedge) in receivedAtWedge {
-            for report in receivedAtWedge { known[report.shard, default: [:]][peer] = report }
+            for report in receivedAtWedge { known[report.group, default: [:]][peer] = report }
         }
-        return known.sorted { $0.key < $1.key }.compactMap { shard, receivedAtWedge in
+        return known.sorted { $0.key < $1.key }.compactMap { group, receivedAtWedge in
             guard let report = survivors.lazy.compactMap({ receivedAtWedge[$0] }).first else { return nil }
-            if report.canary != .none { return trim(of: shard, Array(receivedAtWedge.values)) }
+            if report.canary != .none { return trim(of: group, Array(receivedAtWedge.values)) }
             let positions = report.members.intersection(survivors).map { receivedAtWedge[$0]?.position ?? 0 }
             let trim = rules.contains(.trim) ? positions.min() : positions.max()
-            return Decision.Trim(shard: shard, position: trim ?? 0)
+            return Decision.Trim(group: group, position: trim ?? 0)
         }
     }
 
-    /// Returns the trim of a shard with a canary. If the canary has wedged, too, no message is left out: it has survived the message
+    /// Returns the trim of a group with a canary. If the canary has wedged, too, no message is left out: it has survived the message
     /// that others saw it begin, or has not run it.
-    private func trim(of shard: Int, _ receivedAtWedge: [ReceivedAtWedge]) -> Decision.Trim {
+    private func trim(of group: Int, _ receivedAtWedge: [ReceivedAtWedge]) -> Decision.Trim {
         let position = receivedAtWedge.map(\.position).max() ?? 0
         let isLost = !receivedAtWedge.contains { $0.canary == .itself }
         return Decision.Trim(
-            shard: shard, position: position,
+            group: group, position: position,
             skipsNext: isLost && receivedAtWedge.contains { $0.position == position && $0.canary == .running })
     }
 }

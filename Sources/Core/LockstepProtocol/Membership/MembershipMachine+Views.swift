@@ -40,7 +40,7 @@ extension MembershipMachine {
         if firstHolders.contains(me.peer) { own.write(1, at: \.holding, of: next.number) }
         if isJoining { own.write(0, at: layout.ready) }
         effects.append(.install(installation))
-        // A lease in this view needs the grant of every member, and a newcomer has given and taken none. Shards that
+        // A lease in this view needs the grant of every member, and a newcomer has given and taken none. Groups that
         // deliver only under a lease would wait for the next regular heartbeat.
         detector.makeBeatDue()
         noteSuspects()

@@ -14,7 +14,7 @@ package struct MembershipMachine: ~Copyable {
         /// The host has not finished installing the view.
         case installing
         case running
-        /// The host was told to freeze its shards.
+        /// The host was told to freeze its groups.
         case wedging
         /// The positions received at the wedge are published.
         case wedged
@@ -50,7 +50,7 @@ package struct MembershipMachine: ~Copyable {
     var own: OwnMembershipRow
     /// The duration of this node's longest recent update, in milliseconds. The other members read it with ``stall(of:)``.
     package var stall: UInt64 = 0
-    /// The groups whose state came after this member had frozen the shards of a view.
+    /// The groups whose state came after this member had frozen the groups of a view.
     private var restoredLate: (view: UInt64, groups: Set<Int>) = (0, [])
     var ballots = Ballots()
     var disputes = DisputeHistory()
@@ -161,7 +161,7 @@ package struct MembershipMachine: ~Copyable {
     /// Notes that this member wants to leave, or to stay after all.
     package mutating func noteLeaving(_ isLeaving: Bool) { own.write(isLeaving ? 1 : 0, at: layout.leaving) }
 
-    /// Notes that all shards of the view are frozen, and publishes the report.
+    /// Notes that all groups of the view are frozen, and publishes the report.
     package mutating func noteWedged(_ report: WedgeReport) {
         guard role == .member, phase == .wedging else { return }
         publish(report)
@@ -173,7 +173,7 @@ package struct MembershipMachine: ~Copyable {
         if hasLostData { probeLinks() }
     }
 
-    /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a
+    /// Notes that this member has got the state of a group after it froze its groups. The leader may be waiting for a
     /// holder, so the report is written again, with the same received positions.
     package mutating func noteRestored(group: Int, in number: UInt64) {
         guard role == .member, view.number == number else { return }

@@ -6,7 +6,7 @@ package struct ViewChangeTrace: Hashable, Sendable {
     package enum Phase: String, CaseIterable, Sendable {
         /// This node has seen a reason for the change.
         case began
-        /// This node has frozen its shards and published how far they got.
+        /// This node has frozen its groups and published how far they got.
         case wedged
         /// All members that this node hears, a majority, have wedged and promised the same ballot.
         case promised

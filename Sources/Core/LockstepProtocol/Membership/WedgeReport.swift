@@ -1,17 +1,17 @@
 import LockstepFabric
 
-/// The progress of a member in a shard of a view that it has wedged. That never changes again.
+/// The progress of a member in a group of a view that it has wedged. That never changes again.
 package struct ReceivedAtWedge: Hashable, Sendable {
-    package let shard: Int
-    /// All members of the shard in that view.
+    package let group: Int
+    /// All members of the group in that view.
     package let members: PeerSet
-    /// The member's last `received`; in a shard with a canary, how far the canary had survived.
+    /// The member's last `received`; in a group with a canary, how far the canary had survived.
     package let position: UInt64
     package let canary: Canary
 
-    /// The state in which the member found the canary of the shard.
+    /// The state in which the member found the canary of the group.
     package enum Canary: UInt64, Sendable {
-        /// The shard has no canary.
+        /// The group has no canary.
         case none
         case well
         /// The canary was running the next message.
@@ -20,8 +20,8 @@ package struct ReceivedAtWedge: Hashable, Sendable {
         case itself
     }
 
-    package init(shard: Int, members: PeerSet, position: UInt64, canary: Canary = .none) {
-        self.shard = shard
+    package init(group: Int, members: PeerSet, position: UInt64, canary: Canary = .none) {
+        self.group = group
         self.members = members
         self.position = position
         self.canary = canary
@@ -30,7 +30,7 @@ package struct ReceivedAtWedge: Hashable, Sendable {
 
 /// The members that have the state of a group, as one member knows it.
 package struct StateHolders: Hashable, Sendable {
-    /// The number that all members know the group's shard by.
+    /// The number that all members know the group by.
     package let group: Int
     /// The members that have the state.
     package var known: PeerSet
@@ -62,19 +62,19 @@ package struct WedgeReport: Hashable, Sendable {
     /// The number of group numbers in a word.
     private static let groupsPerWord = 4
 
-    /// Returns the size of the longest report, in words. If no two shards have the same members and holders, each takes
+    /// Returns the size of the longest report, in words. If no two groups have the same members and holders, each takes
     /// three words for its position and four for its holders.
-    static func wordsMax(shards: Int) -> Int { 1 + 7 * shards }
+    static func wordsMax(groups: Int) -> Int { 1 + 7 * groups }
 
-    /// The encoded report: a word for each shard, and one for four groups. Shards with the same members are stored
+    /// The encoded report: a word for the position of each group, and one for the holders of four groups. Groups with the same members are stored
     /// together, and so are groups with the same holders.
     var words: [UInt64] {
-        let shards = Dictionary(grouping: receivedAtWedge, by: \.members).sorted { $0.key.bits < $1.key.bits }
-        var words = [UInt64(shards.count)]
-        for (members, receivedAtWedge) in shards {
+        let byMembers = Dictionary(grouping: receivedAtWedge, by: \.members).sorted { $0.key.bits < $1.key.bits }
+        var words = [UInt64(byMembers.count)]
+        for (members, receivedAtWedge) in byMembers {
             words += [members.bits, UInt64(receivedAtWedge.count)]
             words += receivedAtWedge.map {
-                ShardWord(shard: $0.shard, position: $0.position, mark: $0.canary.rawValue).word
+                GroupWord(group: $0.group, position: $0.position, mark: $0.canary.rawValue).word
             }
         }
         let groups = Dictionary(grouping: holders) { [$0.known.bits, $0.possible.bits] }
@@ -99,11 +99,11 @@ package struct WedgeReport: Hashable, Sendable {
                 return nil
             }
             for word in rest.prefix(Int(count)) {
-                let word = ShardWord(word: word)
+                let word = GroupWord(word: word)
                 guard let canary = ReceivedAtWedge.Canary(rawValue: word.mark) else { return nil }
                 receivedAtWedge.append(
                     ReceivedAtWedge(
-                        shard: word.shard, members: PeerSet(bits: members), position: word.position, canary: canary))
+                        group: word.group, members: PeerSet(bits: members), position: word.position, canary: canary))
             }
             rest = rest.dropFirst(Int(count))
         }

@@ -10,7 +10,7 @@ final class CallWorkload: Workload {
 
     init(_ world: ClusterWorld) {
         self.world = world
-        sizes = world.scenario.shardSizes
+        sizes = world.scenario.groupSizes
         books = sizes.map { _ in CallBook() }
     }
 

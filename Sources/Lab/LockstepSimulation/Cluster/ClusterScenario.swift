@@ -24,12 +24,12 @@ package struct ClusterScenario: Sendable {
         case reset(node: Int, other: Int)
         /// Nothing gets from the first nodes to the second.
         case cut(from: [Int], to: [Int], duration: Int64)
-        /// A node wants to send `count` updates to a shard.
-        case updates(node: Int, shard: Int, count: Int)
-        /// A node wants an update of a shard that ends each process that runs it.
-        case badUpdate(node: Int, shard: Int)
-        /// A node queries a shard.
-        case query(node: Int, shard: Int, Consistency)
+        /// A node wants to send `count` updates to a group.
+        case updates(node: Int, group: Int, count: Int)
+        /// A node wants an update of a group that ends each process that runs it.
+        case badUpdate(node: Int, group: Int)
+        /// A node queries a group.
+        case query(node: Int, group: Int, Consistency)
     }
 
     package struct Timed: Hashable, Sendable {
@@ -45,8 +45,8 @@ package struct ClusterScenario: Sendable {
     package let nodeCount: Int
     /// The number of nodes in the first view; they have the lowest indices.
     package let founderCount: Int
-    /// The limit of members in each shard, taken from the lowest ranks.
-    package var shardSizes: [Int]
+    /// The limit of members in each group, taken from the lowest ranks.
+    package var groupSizes: [Int]
     package var events: [Timed]
     package let delays: SimulatedNetwork.Delays
     /// True if pushes are visible at once.
@@ -82,26 +82,26 @@ package struct ClusterScenario: Sendable {
     /// The longest time of the few messages that are late.
     var lateMessageDelay = 6_000
 
-    /// Creates a calm cluster in which every member holds the single shard, and only `events` happen.
+    /// Creates a calm cluster in which every member holds the single group, and only `events` happen.
     package init(founders: Int, nodes: Int? = nil, events: [Timed]) {
         var delays = SimulatedNetwork.Delays()
         delays.least = 20
         delays.most = 30
         let count = nodes ?? founders
         self.init(
-            nodeCount: count, founderCount: founders, shardSizes: [.max], events: events, delays: delays,
+            nodeCount: count, founderCount: founders, groupSizes: [.max], events: events, delays: delays,
             isCoherent: false, paces: Array(repeating: 10, count: count), breakAfter: .max,
             settings: MembershipSettings(timeout: 4_000, heartbeatInterval: 500, backoff: 500),
             healTime: (events.map(\.time).max() ?? 0) + 30_000)
     }
 
     package init(
-        nodeCount: Int, founderCount: Int, shardSizes: [Int], events: [Timed], delays: SimulatedNetwork.Delays,
+        nodeCount: Int, founderCount: Int, groupSizes: [Int], events: [Timed], delays: SimulatedNetwork.Delays,
         isCoherent: Bool, paces: [Int], breakAfter: Int64, settings: MembershipSettings, healTime: Int64
     ) {
         self.nodeCount = nodeCount
         self.founderCount = founderCount
-        self.shardSizes = shardSizes
+        self.groupSizes = groupSizes
         self.events = events
         self.delays = delays
         self.isCoherent = isCoherent
@@ -127,9 +127,9 @@ extension ClusterScenario.Event: CustomStringConvertible {
         case .leave(let node): "node \(node) is asked to leave"
         case .reset(let node, let other): "the channel between nodes \(node) and \(other) is reset"
         case .cut(let from, let to, let duration): "links from \(from) to \(to) are cut for \(duration) ns"
-        case .query(let node, let shard, let consistency): "node \(node) asks shard \(shard), \(consistency)"
-        case .badUpdate(let node, let shard): "node \(node) wants an update of shard \(shard) that ends processes"
-        case .updates(let node, let shard, let count): "node \(node) wants \(count) updates of shard \(shard)"
+        case .query(let node, let group, let consistency): "node \(node) asks group \(group), \(consistency)"
+        case .badUpdate(let node, let group): "node \(node) wants an update of group \(group) that ends processes"
+        case .updates(let node, let group, let count): "node \(node) wants \(count) updates of group \(group)"
         }
     }
 }
@@ -138,7 +138,7 @@ extension ClusterScenario: CustomStringConvertible {
     package var description: String {
         """
         \(founderCount) founders of \(nodeCount) nodes\(readers.isEmpty ? "" : ", \(readers.sorted()) do not vote"); \
-        shards of \(shardSizes.map { $0 == .max ? "all" : "\($0)" }.joined(separator: " and ")) members; \
+        groups of \(groupSizes.map { $0 == .max ? "all" : "\($0)" }.joined(separator: " and ")) members; \
         \(isCoherent ? "pushes are visible at once" : "links take \(delays.least) to \(delays.most) ns"); \
         timeout \(settings.timeout) ns; channels break after \(breakAfter) ns
         """

@@ -10,7 +10,7 @@ extension ClusterScenario {
         let healTime = Int64(random.pick([20_000, 60_000]))
         var scenario = ClusterScenario(
             nodeCount: nodeCount, founderCount: founderCount,
-            shardSizes: random.oneIn(2) ? [.max] : [.max, random.pick(1...3)],
+            groupSizes: random.oneIn(2) ? [.max] : [.max, random.pick(1...3)],
             events: [], delays: drawDelays(nodeCount, faults, &random), isCoherent: random.oneIn(3),
             paces: (0..<nodeCount).map { _ in
                 faults.contains(.slow) ? random.pick([5, 5, 50, 300]) : 20
@@ -24,8 +24,8 @@ extension ClusterScenario {
         )
         scenario.drawLoad(&random)
         scenario.drawFaults(faults, &random)
-        // A shard of few members needs running clocks, so that it does not go on after it was left out.
-        scenario.clocksStop = random.oneIn(4) && scenario.shardSizes == [.max]
+        // A group of few members needs running clocks, so that it does not go on after it was left out.
+        scenario.clocksStop = random.oneIn(4) && scenario.groupSizes == [.max]
         scenario.drawQueries(faults, &random)
         scenario.drawReaders(&random)
         // Nothing can be cut between nodes that share their memory.
@@ -35,7 +35,7 @@ extension ClusterScenario {
         }
         // A copy of the generator, so that no other draw depends on these.
         var other = random
-        if !other.oneIn(4) { scenario.shardSizes = [.max] }
+        if !other.oneIn(4) { scenario.groupSizes = [.max] }
         if faults.isSuperset(of: [.crash, .pause]), other.oneIn(scenario.isCoherent ? 2 : 4) {
             scenario.drawBadUpdates(&other)
         }
@@ -53,7 +53,7 @@ extension ClusterScenario {
         let nodes = 0...nodeCount - 1
         let length = 40_000
         var scenario = ClusterScenario(
-            nodeCount: nodes.count, founderCount: founders, shardSizes: [setup.replicas ?? .max], events: [],
+            nodeCount: nodes.count, founderCount: founders, groupSizes: [setup.replicas ?? .max], events: [],
             delays: drawDelays(nodes.count, faults, &random), isCoherent: setup.isOneHost,
             paces: nodes.map { _ in faults.contains(.slow) ? random.pick([5, 5, 50]) : 10 },
             breakAfter: Int64(random.pick([500, 4_000, 1_000_000])),
@@ -65,7 +65,7 @@ extension ClusterScenario {
         for window in [length, 2_000] {
             for _ in 0..<12 {
                 let node = random.pick(nodes)
-                for event in [Event.updates(node: node, shard: 0, count: 1), .query(node: node, shard: 0, .local)] {
+                for event in [Event.updates(node: node, group: 0, count: 1), .query(node: node, group: 0, .local)] {
                     scenario.events.append(Timed(Int64(length - random.pick(1...window)), event))
                 }
             }
@@ -86,10 +86,10 @@ extension ClusterScenario {
         let nodes = random.shuffled(Array(0..<founderCount))
         let start = Int64(random.pick(1_000...Int(healTime) / 2))
         func add(_ delay: Int, _ event: Event) { events.append(Timed(min(start + Int64(delay), healTime - 1), event)) }
-        for node in nodes { add(random.pick(0...100), .updates(node: node, shard: 0, count: random.pick([1, 3, 20]))) }
+        for node in nodes { add(random.pick(0...100), .updates(node: node, group: 0, count: random.pick([1, 3, 20]))) }
         add(random.pick(0...200), .pause(node: nodes[0], duration: Int64(random.pick(6_000...20_000))))
         add(random.pick(4_500...7_000), .leave(node: nodes[1]))
-        for node in nodes[2...] { add(random.pick(5_000...9_000), .updates(node: node, shard: 0, count: 20)) }
+        for node in nodes[2...] { add(random.pick(5_000...9_000), .updates(node: node, group: 0, count: 20)) }
     }
 
     /// Draws updates that end a process, or during which a process is stopped, close in time to other updates.
@@ -99,12 +99,12 @@ extension ClusterScenario {
             let node = random.pick(0...founderCount - 1)
             let isPaused = random.oneIn(2)
             let time = add(
-                isPaused ? .pauseInUpdate(node: 0, duration: duration(&random)) : .badUpdate(node: node, shard: 0),
+                isPaused ? .pauseInUpdate(node: 0, duration: duration(&random)) : .badUpdate(node: node, group: 0),
                 &random)
             for _ in 0..<random.pick(0...4) {
                 let node = random.pick(0...founderCount - 1)
                 let count = random.pick([1, 3])
-                events.append(Timed(time + Int64(random.pick(0...100)), .updates(node: node, shard: 0, count: count)))
+                events.append(Timed(time + Int64(random.pick(0...100)), .updates(node: node, group: 0, count: count)))
             }
         }
     }
@@ -113,20 +113,20 @@ extension ClusterScenario {
     private mutating func drawComplaints(_ random: inout SeededRandom) {
         for _ in 0..<random.pick(1...3) {
             let accused = random.oneIn(2) ? 0 : random.pick(0...nodeCount - 1)
-            let start = add(.updates(node: accused, shard: 0, count: 3), &random)
+            let start = add(.updates(node: accused, group: 0, count: 3), &random)
             for node in 0..<nodeCount where !random.oneIn(5) {
                 let time = min(start + Int64(random.pick(0...300)), healTime - 1)
                 events.append(Timed(time, .complain(node: node, of: accused)))
-                events.append(Timed(time, .updates(node: node, shard: 0, count: 1)))
+                events.append(Timed(time, .updates(node: node, group: 0, count: 1)))
             }
         }
     }
 
     private mutating func drawLoad(_ random: inout SeededRandom) {
         for _ in 0..<random.pick(2...16) {
-            let shard = random.pick(0...shardSizes.count - 1)
+            let group = random.pick(0...groupSizes.count - 1)
             let node = random.pick(0...nodeCount - 1)
-            add(.updates(node: node, shard: shard, count: random.pick([1, 1, 3, 20])), &random)
+            add(.updates(node: node, group: group, count: random.pick([1, 1, 3, 20])), &random)
         }
     }
 
@@ -143,8 +143,8 @@ extension ClusterScenario {
             let consistency = random.pick([Consistency.linearizable, .linearizable, .leased])
             // A lease is worth nothing where clocks stop.
             guard consistency != .leased || !clocksStop else { continue }
-            let shard = random.pick(0...shardSizes.count - 1)
-            add(.query(node: random.pick(0...nodeCount - 1), shard: shard, consistency), &random)
+            let group = random.pick(0...groupSizes.count - 1)
+            add(.query(node: random.pick(0...nodeCount - 1), group: group, consistency), &random)
         }
     }
 
@@ -163,11 +163,11 @@ extension ClusterScenario {
         for _ in 0..<4 {
             for node in [node] + others {
                 let time = min(start + Int64(random.pick(0...Int(length))), healTime - 1)
-                events.append(Timed(time, .updates(node: node, shard: 0, count: 1)))
+                events.append(Timed(time, .updates(node: node, group: 0, count: 1)))
             }
             guard !clocksStop else { continue }
             let time = min(start + Int64(random.pick(0...Int(length))), healTime - 1)
-            events.append(Timed(time, .query(node: node, shard: 0, .leased)))
+            events.append(Timed(time, .query(node: node, group: 0, .leased)))
         }
     }
 

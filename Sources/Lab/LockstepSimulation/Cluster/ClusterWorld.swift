@@ -250,9 +250,9 @@ final class ClusterWorld {
         case .complain(let node, let other): nodes[node]?.tell(.complaint(of: Peer(other)))
         case .leave(let node): nodes[node]?.engine.leave()
         case .reset(let node, let other): reset(node, other)
-        case .updates(let node, let shard, let count): nodes[node]?.engine.program.call(shard, count: count)
-        case .badUpdate(let node, let shard): nodes[node]?.engine.program.callBadly(shard)
-        case .query(let node, let shard, let consistency): nodes[node]?.engine.program.query(shard, consistency)
+        case .updates(let node, let group, let count): nodes[node]?.engine.program.call(group, count: count)
+        case .badUpdate(let node, let group): nodes[node]?.engine.program.callBadly(group)
+        case .query(let node, let group, let consistency): nodes[node]?.engine.program.query(group, consistency)
         case .cut(let senders, let receivers, let duration):
             cut(from: senders, to: receivers, for: duration)
         }

@@ -93,7 +93,7 @@ extension ClusterScenario {
     /// A cluster for coordination. Its clocks go on while a node is stopped, because holders rely on them.
     package static func drawForCoordination(_ random: inout SeededRandom, faults: ClusterFaults) -> ClusterScenario {
         var scenario = draw(&random, faults: faults)
-        scenario.shardSizes = [.max]
+        scenario.groupSizes = [.max]
         scenario.clocksStop = false
         scenario.events.removeAll { timed in
             if case .updates = timed.event { true } else { false }

@@ -79,7 +79,7 @@ private final class LastingRun {
         delays.least = 10
         delays.most = 30
         var cluster = ClusterScenario(
-            nodeCount: count, founderCount: count, shardSizes: [.max], events: [], delays: delays, isCoherent: false,
+            nodeCount: count, founderCount: count, groupSizes: [.max], events: [], delays: delays, isCoherent: false,
             paces: Array(repeating: 10, count: count), breakAfter: second,
             settings: MembershipSettings(timeout: second / 10, heartbeatInterval: 600, backoff: 300),
             healTime: 1_000 * second)

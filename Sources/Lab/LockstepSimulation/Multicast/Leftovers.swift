@@ -14,7 +14,7 @@ package struct LeftoverWriter {
     }
 
     /// Fills a member's counter row and ring with data that an earlier view could have left.
-    package func writeLastView(of member: ShardLayout.Member, into memory: SimulatedMemory) {
+    package func writeLastView(of member: GroupLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view + 65_534)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let count = UInt64(random.pick(0...1_000))
@@ -31,7 +31,7 @@ package struct LeftoverWriter {
     /// Fills a member's counter row and ring with noise.
     ///
     /// No word of a counter row bears the view's tag when the view begins; any word of a ring may, by chance.
-    package func writeGarbage(of member: ShardLayout.Member, into memory: SimulatedMemory) {
+    package func writeGarbage(of member: GroupLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let word = random.next()

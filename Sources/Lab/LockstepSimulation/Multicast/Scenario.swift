@@ -6,7 +6,7 @@ package struct Scenario: Sendable {
         /// The nodes of the members, in rank order.
         package let nodes: [Int]
         /// The location of each member's counter row and ring.
-        package let members: [ShardLayout.Member]
+        package let members: [GroupLayout.Member]
         package let view: UInt64
         package let nullWindow: UInt64
         package let delivery: OrderedMulticast.DeliveryOrder
@@ -46,7 +46,7 @@ package struct Scenario: Sendable {
         /// The longest delays before a turn and before each step of it.
         package let turn: Int
         package let step: Int
-        /// The number of messages that a shard delivers in one turn at most.
+        /// The number of messages that a group delivers in one turn at most.
         package let deliveriesMax: Int
         package static let calm = Pace(turn: 5, step: 0, deliveriesMax: .max)
     }

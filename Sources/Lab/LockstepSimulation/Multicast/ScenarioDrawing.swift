@@ -56,11 +56,11 @@ extension Scenario {
 
     private static func drawMember(
         _ peer: Peer, ringSize: Int, _ end: inout Int, _ random: inout SeededRandom
-    ) -> ShardLayout.Member {
+    ) -> GroupLayout.Member {
         let row = end + CounterRow.size * random.pick(0...3)
         let ring = row + CounterRow.size * random.pick(1...3)
         end = ring + ringSize
-        return ShardLayout.Member(peer: peer, row: row, ring: ring..<end)
+        return GroupLayout.Member(peer: peer, row: row, ring: ring..<end)
     }
 
     // MARK: - Load

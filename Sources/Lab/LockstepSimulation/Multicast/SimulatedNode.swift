@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// One node: a poller that takes turns over its changed shards, as the real one does, and parks when there is nothing
+/// One node: a poller that takes turns over its changed groups, as the real one does, and parks when there is nothing
 /// to do.
 package final class SimulatedNode {
     let index: Int
@@ -8,24 +8,24 @@ package final class SimulatedNode {
     /// The node's speed.
     var pace: Scenario.Pace
     private let world: SimulatedWorld
-    private let shards: [SimulatedShard]
+    private let multicasts: [SimulatedMulticast]
     private var pausedUntil: Int64 = 0
-    /// The shards, by group, that the next turn has to look at.
+    /// The numbers of the groups that the next turn has to look at.
     private var changed: Set<Int> = []
     /// The steps of the current turn.
-    private var steps: [(shard: SimulatedShard, step: SimulatedShard.Step)] = []
+    private var steps: [(multicast: SimulatedMulticast, step: SimulatedMulticast.Step)] = []
     private var nextStep = 0
-    /// The number of messages that the current shard has delivered in this turn.
+    /// The number of messages that the current group has delivered in this turn.
     private var deliveryCount = 0
     private var hasWorked = false
 
     init(
-        index: Int, fabric: SimulatedFabric, shards: [SimulatedShard], pace: Scenario.Pace,
+        index: Int, fabric: SimulatedFabric, multicasts: [SimulatedMulticast], pace: Scenario.Pace,
         world: SimulatedWorld
     ) {
         self.index = index
         self.fabric = fabric
-        self.shards = shards
+        self.multicasts = multicasts
         self.pace = pace
         self.world = world
     }
@@ -35,21 +35,21 @@ package final class SimulatedNode {
             note("wakes up")
             scheduleTurn()
         }
-        for shard in shards {
-            shard.onCommit = { [unowned self, unowned shard] in mark(shard) }
-            changed.insert(shard.group.number)
+        for multicast in multicasts {
+            multicast.onCommit = { [unowned self, unowned multicast] in mark(multicast) }
+            changed.insert(multicast.group.number)
         }
         scheduleTurn()
     }
 
-    /// Marks a shard as changed by the program, and wakes the poller.
-    private func mark(_ shard: SimulatedShard) {
-        changed.insert(shard.group.number)
+    /// Marks a group as changed by the program, and wakes the poller.
+    private func mark(_ multicast: SimulatedMulticast) {
+        changed.insert(multicast.group.number)
         fabric.wake()
     }
 
     /// True if the program here waits for nothing.
-    func isDone(group: Int) -> Bool { shards.allSatisfy { $0.group.number != group || $0.isDone } }
+    func isDone(group: Int) -> Bool { multicasts.allSatisfy { $0.group.number != group || $0.isDone } }
 
     /// Delays every turn, and the remaining steps of the current one, until `time`.
     func pause(until time: Int64) {
@@ -59,10 +59,10 @@ package final class SimulatedNode {
 
     /// Queues messages that the program at this node wants to send.
     func queue(_ sizes: [Int], group: Int) {
-        guard let shard = shards.first(where: { $0.group.number == group }) else { return }
+        guard let multicast = multicasts.first(where: { $0.group.number == group }) else { return }
         note("group \(group): wants to send \(sizes.count) messages of \(sizes.reduce(0, +)) bytes")
-        shard.queue(sizes: sizes)
-        mark(shard)
+        multicast.queue(sizes: sizes)
+        mark(multicast)
     }
 
     // MARK: - Turns
@@ -77,8 +77,8 @@ package final class SimulatedNode {
 
     private func beginTurn() {
         fabric.takeDoorbells { changed.insert($0) }
-        steps = shards.filter { changed.contains($0.group.number) }
-            .flatMap { shard in SimulatedShard.Step.allCases.map { (shard, $0) } }
+        steps = multicasts.filter { changed.contains($0.group.number) }
+            .flatMap { multicast in SimulatedMulticast.Step.allCases.map { (multicast, $0) } }
         changed.removeAll()
         nextStep = 0
     }
@@ -104,11 +104,11 @@ package final class SimulatedNode {
     }
 
     private func takeStep() throws(Violation) {
-        let (shard, step) = steps[nextStep]
+        let (multicast, step) = steps[nextStep]
         switch step {
-        case .send: send(shard)
-        case .publish: try publish(shard)
-        case .deliver: if try deliver(shard) { return }
+        case .send: send(multicast)
+        case .publish: try publish(multicast)
+        case .deliver: if try deliver(multicast) { return }
         }
         nextStep += 1
         deliveryCount = 0
@@ -137,35 +137,35 @@ package final class SimulatedNode {
 
     // MARK: - Steps
 
-    private func send(_ shard: SimulatedShard) {
-        guard let count = shard.send() else { return }
-        noteWork(shard)
-        note("group \(shard.group.number): sends \(count) messages")
+    private func send(_ multicast: SimulatedMulticast) {
+        guard let count = multicast.send() else { return }
+        noteWork(multicast)
+        note("group \(multicast.group.number): sends \(count) messages")
     }
 
-    private func publish(_ shard: SimulatedShard) throws(Violation) {
-        guard let count = try shard.publish() else { return }
-        noteWork(shard)
-        note("group \(shard.group.number): pushes \(count) bytes")
+    private func publish(_ multicast: SimulatedMulticast) throws(Violation) {
+        guard let count = try multicast.publish() else { return }
+        noteWork(multicast)
+        note("group \(multicast.group.number): pushes \(count) bytes")
     }
 
     /// Delivers some messages; false if there are none, or if this turn has reached its limit.
-    private func deliver(_ shard: SimulatedShard) throws(Violation) -> Bool {
+    private func deliver(_ multicast: SimulatedMulticast) throws(Violation) -> Bool {
         let rest = pace.deliveriesMax - deliveryCount
-        let deliveries = rest > 0 ? try shard.deliver(upTo: rest, among: world.fabrics) : []
+        let deliveries = rest > 0 ? try multicast.deliver(upTo: rest, among: world.fabrics) : []
         guard !deliveries.isEmpty else {
-            if shard.owesRelease { noteWork(shard) }
+            if multicast.owesRelease { noteWork(multicast) }
             return false
         }
         deliveryCount += deliveries.count
-        noteWork(shard)
-        for delivery in deliveries { note("group \(shard.group.number): delivers \(delivery)") }
+        noteWork(multicast)
+        for delivery in deliveries { note("group \(multicast.group.number): delivers \(delivery)") }
         return true
     }
 
-    private func noteWork(_ shard: SimulatedShard) {
+    private func noteWork(_ multicast: SimulatedMulticast) {
         hasWorked = true
-        changed.insert(shard.group.number)
+        changed.insert(multicast.group.number)
     }
 
     private func note(_ text: @autoclosure () -> String) {

@@ -50,15 +50,15 @@ package final class SimulatedWorld {
     private func makeNode(
         _ index: Int, _ pace: Scenario.Pace, _ writing: Scenario.Writing, _ rules: Rules
     ) -> SimulatedNode {
-        let shards = groups.compactMap { group in
+        let multicasts = groups.compactMap { group in
             group.scenario.nodes.firstIndex(of: index).map {
-                SimulatedShard(
+                SimulatedMulticast(
                     group: group, member: $0, fabric: fabrics[index], writing: writing, clock: clock, random: random,
                     rules: rules
                 )
             }
         }
-        return SimulatedNode(index: index, fabric: fabrics[index], shards: shards, pace: pace, world: self)
+        return SimulatedNode(index: index, fabric: fabrics[index], multicasts: multicasts, pace: pace, world: self)
     }
 
     private func fillMemory(_ scenario: Scenario) {
@@ -71,7 +71,7 @@ package final class SimulatedWorld {
 
     /// Fills a member's memory and its copies: an earlier view left the same bytes in all, but noise differs in each.
     private func fill(
-        _ member: ShardLayout.Member, with writer: LeftoverWriter, _ leftovers: Scenario.Leftovers
+        _ member: GroupLayout.Member, with writer: LeftoverWriter, _ leftovers: Scenario.Leftovers
     ) {
         let owner = fabrics[member.peer.index]
         let copies = fabrics.filter { $0 !== owner }.map { $0.copy(of: member.peer) }

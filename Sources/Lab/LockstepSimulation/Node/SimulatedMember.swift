@@ -51,7 +51,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// The location of the membership's row in each region.
     package static let row = MembershipLayout(
-        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueShard.ringSize, capacity: 64)
+        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueGroup.ringSize, capacity: 64)
     private static let bulkStart = row.start + (row.size + 63) & ~63
     /// Blocks so small that a call needs several, and waits for slots.
     private static let bulk = BulkLayout(start: bulkStart, peers: 16, buffers: 3, blockBytes: 512, window: 3)
@@ -75,7 +75,7 @@ package final class SimulatedMember: @unchecked Sendable {
         self.me = me
         self.rules = rules
         region = try SharedMemoryRegion(name: "lockstep-simulated", size: Self.regionSize)
-        let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
+        let place = try GroupPlace.allocate(in: region, ringSize: CatalogueGroup.ringSize)
         let row = try region.allocate(Self.row.size)
         let words = try region.allocate(Self.bulk.size)
         precondition(
@@ -86,7 +86,7 @@ package final class SimulatedMember: @unchecked Sendable {
             bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16),
             waitLimits: ViewWaitLimits(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits)
         catalogueQueue = SendQueue(
-            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
+            group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
             poller: pollers.first,
             region: region)
         var configuration = NodeConfiguration(cluster: Self.cluster, name: "simulated", expecting: 1)
@@ -351,11 +351,11 @@ package final class SimulatedMember: @unchecked Sendable {
 
         func noteCatalogue(in view: UInt64) { requests.append(.hasCatalogue(view: view)) }
 
-        func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64) {
-            exchange?.ask(sources, for: group, shard: shard, in: view)
+        func requestState(of group: GroupID, from sources: [ClusterView.Member], groupIndex: Int, in view: UInt64) {
+            exchange?.ask(sources, for: group, groupIndex: groupIndex, in: view)
         }
 
-        func transfer(to shard: Int) -> StateProgress? { exchange?.progress(of: shard) }
+        func transfer(to groupIndex: Int) -> StateProgress? { exchange?.progress(of: groupIndex) }
 
         func giveUp(_ error: LockstepError) { requests.append(.leave(true)) }
 

@@ -11,7 +11,7 @@ final class RawWorkload: Workload, @unchecked Sendable {
 
     init(_ world: ClusterWorld) {
         self.world = world
-        books = world.scenario.shardSizes.map { _ in MessageBook() }
+        books = world.scenario.groupSizes.map { _ in MessageBook() }
     }
 
     /// A raw group has no state that could be lost.
@@ -22,7 +22,7 @@ final class RawWorkload: Workload, @unchecked Sendable {
     func makeProgram(on engine: ClusterEngine) -> any Program {
         RawProgram(
             engine,
-            zip(world.scenario.shardSizes, books).map { ($0 == .max ? .everyone : .replicas($0, atLeast: 1), $1) })
+            zip(world.scenario.groupSizes, books).map { ($0 == .max ? .everyone : .replicas($0, atLeast: 1), $1) })
     }
 
     func heal() { for process in world.alive { process.engine.program.call(0, count: 2) } }

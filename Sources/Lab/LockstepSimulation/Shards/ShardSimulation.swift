@@ -27,7 +27,7 @@ package struct ShardSimulation: Sendable {
         guard let durable = setup.durable else {
             return ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
                 var scenario = ClusterScenario.drawForCoordination(&random, faults: faults)
-                scenario.shardSizes = [setup.replicas]
+                scenario.groupSizes = [setup.replicas]
                 if setup.upgrade == .rolling { scenario.restartFoundersInTurn() }
                 return scenario
             } workload: {

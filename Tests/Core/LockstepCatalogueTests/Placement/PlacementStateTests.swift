@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Agreement on placement")
 struct PlacementStateTests {
-    private let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
+    private let place = GroupPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
     private let custom = ReplicaPlacement.custom("mine") { _ in [] }
 
     /// A view of nodes that are named by letters; those in capitals are witnesses.

@@ -28,7 +28,7 @@ private struct PlacedCluster {
             for group in groups {
                 let registration = Registration(
                     group: group, schema: ActorSchema(type: "A", methods: []), plan: ReplicaPlacement.replicas(3).plan,
-                    place: ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096))
+                    place: GroupPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096))
                 _ = state.host(registration, on: member, in: view)
             }
         }

@@ -125,7 +125,7 @@ struct NetworkDamageTests {
             .host(
                 Registration(
                     group: "bank", schema: ActorSchema(type: "Bank", methods: []),
-                    place: ShardPlace(rows: 8192, rings: 8256, ringSize: 4096))),
+                    place: GroupPlace(rows: 8192, rings: 8256, ringSize: 4096))),
             .restored(group: "bank"),
             .leaving,
             .refused(group: "bank", reason: "It is damaged."),

@@ -243,7 +243,7 @@ struct FoundingTests {
     @Test("A node whose report is too large for the catalogue leaves with an error")
     func reportTooLarge() async throws {
         let nodes = try await ClusterFixture(size: 3).found()
-        let name = String(repeating: "x", count: CatalogueShard.ringSize)
+        let name = String(repeating: "x", count: CatalogueGroup.ringSize)
         nodes[2].lifecycle.incarnation.registry.pollers.first.run { $0.announce(.retired(node: name)) }
         #expect(await code { try await nodes[2].run() } == .messageTooLarge)
         await leave(nodes)

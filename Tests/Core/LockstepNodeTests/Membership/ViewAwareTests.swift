@@ -153,7 +153,7 @@ struct ViewAwareTests {
     @Test("An actor learns of views only when every replica is view-aware")
     func hearNothingAsLongAsSomeReplicaWouldNot() {
         var state = CatalogueState()
-        let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
+        let place = GroupPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
         func view(_ number: UInt64, _ names: String) -> ClusterView {
             let members = names.enumerated().map { rank, name in
                 ClusterView.Member(

@@ -21,7 +21,7 @@ struct WedgedViewTests {
         let (group, hosting) = try await completeAtTheWedge(a, b, heldUp: c)
         try await wait(on: b) { $0.catalogue.state.missing(in: group, of: $0.view).isEmpty }
         let hasBegun = try await onPoller(of: b) { loop in
-            loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.isActive == true }
+            loop.groupTable.value.engines.contains { $0?.value.group == group && $0?.value.isActive == true }
         }
         #expect(!hasBegun)
 
@@ -99,7 +99,7 @@ struct WedgedViewTests {
     }
 
     private func received(by loop: PollerLoop) -> UInt64 {
-        loop.shards.value[CatalogueShard.index]?.value.active?.value.core.received ?? 0
+        loop.groupTable.value[CatalogueGroup.index]?.value.active?.value.core.received ?? 0
     }
 
     private func onPoller<Value: Sendable>(

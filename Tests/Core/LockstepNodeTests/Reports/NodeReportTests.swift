@@ -127,7 +127,7 @@ struct NodeReportTests {
             let channel = nodes[0].lifecycle.incarnation.registry.hosted[0]
             let gate = DispatchSemaphore(value: 0)
             defer { gate.signal() }
-            channel.queue.poller.run { $0.replica(shard: channel.shard)?.inspect { _ in gate.wait() } }
+            channel.queue.poller.run { $0.replica(groupIndex: channel.groupIndex)?.inspect { _ in gate.wait() } }
             func waitingCalls(in report: NodeReport) -> Int? {
                 report.resources.first { $0.kind == .waitingCalls }?.used
             }

@@ -7,7 +7,7 @@ import Testing
 @testable import LockstepEngine
 @_spi(RawGroups) @testable import LockstepFixtures
 
-/// A task turns the shard that it waits for itself: on the poller's thread, and elsewhere while that sleeps.
+/// A task turns the group that it waits for itself: on the poller's thread, and elsewhere while that sleeps.
 @Suite("Tasks that poll while they wait", .timeLimit(.minutes(2)))
 struct HelpTests {
     @Test("Awaited sends keep one order, on the poller or off it", arguments: [true, false])
@@ -91,7 +91,7 @@ struct HelpTests {
 
     /// It would be its own deliverer otherwise, and find the group in the middle of a message.
     @Test("A send from inside a receiver does not reenter delivery")
-    func doesNotTurnAShardThatDelivers() async throws {
+    func doesNotTurnAGroupThatDelivers() async throws {
         try await withCluster(of: 1) { nodes in
             let node = nodes[0]
             let answers = Answers()
@@ -105,7 +105,7 @@ struct HelpTests {
         }
     }
 
-    /// All members have registered a group before the poller is told of its own shard.
+    /// All members have registered a group before the poller is told of that group.
     @Test("A task on the poller can host and call one group after another")
     func hostsOneGroupAfterAnother() async throws {
         try await withCluster(of: 1) { nodes in

@@ -49,19 +49,19 @@ struct LagWatchTests {
     }
 }
 
-@Suite("Shard sets")
-struct ShardSetTests {
-    @Test("A shard set holds each shard once, in insertion order")
-    func holdsEachShardOnceInTheOrderInWhichTheyCame() {
-        var set = ShardSet()
+@Suite("Sets of group indices")
+struct GroupIndexSetTests {
+    @Test("A group set holds each group once, in insertion order")
+    func holdsEachGroupOnceInTheOrderInWhichTheyCame() {
+        var set = GroupIndexSet()
         set.grow(to: 5)
-        for shard in [3, 1, 3, 4, 1, 0] { set.insert(shard) }
+        for groupIndex in [3, 1, 3, 4, 1, 0] { set.insert(groupIndex) }
         #expect(Array(set) == [3, 1, 4, 0])
     }
 
-    @Test("A shard set ignores shards beyond its capacity")
-    func takesNoShardThatItHasNoRoomFor() {
-        var set = ShardSet()
+    @Test("A group set ignores groups beyond its capacity")
+    func takesNoGroupThatItHasNoRoomFor() {
+        var set = GroupIndexSet()
         set.insert(0)
         set.grow(to: 2)
         set.grow(to: 1)
@@ -70,11 +70,11 @@ struct ShardSetTests {
         #expect(Array(set) == [1])
     }
 
-    @Test("A removed shard can be inserted again")
-    func removedShardCanBeInsertedAgain() {
-        var set = ShardSet()
+    @Test("A removed group can be inserted again")
+    func removedGroupCanBeInsertedAgain() {
+        var set = GroupIndexSet()
         set.grow(to: 4)
-        for shard in 0..<4 { set.insert(shard) }
+        for groupIndex in 0..<4 { set.insert(groupIndex) }
         set.keep { $0 % 2 == 1 }
         #expect(Array(set) == [1, 3])
         set.insert(0)

@@ -72,7 +72,7 @@ private final class ScriptedFabric: Fabric {
         case .release:
             peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: row + CounterRow.released)
         }
-        doorbells = [CatalogueShard.id]
+        doorbells = [CatalogueGroup.number]
     }
 }
 
@@ -81,8 +81,8 @@ private struct FixedView: MembershipPort {
     func requestView(in view: UInt64) {}
     func noteRestored(group: Int, in view: UInt64) {}
     func noteCatalogue(in view: UInt64) {}
-    func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64) {}
-    func transfer(to shard: Int) -> StateProgress? { nil }
+    func requestState(of group: GroupID, from sources: [ClusterView.Member], groupIndex: Int, in view: UInt64) {}
+    func transfer(to groupIndex: Int) -> StateProgress? { nil }
 
     func giveUp(_ error: LockstepError) {}
 }
@@ -103,10 +103,11 @@ struct LastLookTests {
     func findsTheTaskThatItHasGivenRoom() async throws {
         let region = try SharedMemoryRegion(name: "last-look", size: 1 << 20)
         let peer = try SharedMemoryRegion(name: "last-look-peer", size: 1 << 20)
-        #expect(try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize) == .catalogue)
+        #expect(try GroupPlace.allocate(in: region, ringSize: CatalogueGroup.ringSize) == .catalogue)
         let poller = Poller(waker: region.waker())
         let queue = SendQueue(
-            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize, poller: poller,
+            group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
+            poller: poller,
             region: region
         )
         let log = ScriptedFabric.Log()

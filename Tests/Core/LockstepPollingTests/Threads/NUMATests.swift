@@ -35,7 +35,7 @@ struct NUMATests {
         let registry = node.lifecycle.incarnation.registry
         let (cores, ring, heap) = try await registry.on(registry.pollers.all[poller]) { loop in
             let cores = CoreSet.ofThisThread
-            let part = loop.shards.value.engines.last.flatMap { $0 }?.value.active?.value.part
+            let part = loop.groupTable.value.engines.last.flatMap { $0 }?.value.active?.value.part
             let ring = part.flatMap { registry.numaNode(at: $0.layout.members[$0.layout.me].ring.lowerBound) }
             let bytes = [UInt8](repeating: 1, count: 1 << 22)
             let heap = bytes.withUnsafeBytes { lockstep_numa_node_of($0.baseAddress! + (1 << 21)) }

@@ -13,10 +13,10 @@ struct WatchdogTests {
     func countsLooksThatFindTheSameStep() {
         let progress = PollerProgress()
         var stall = StallCount()
-        progress.begin(shard: 3)
+        progress.begin(groupIndex: 3)
         progress.begin(method: 7, size: 20)
         #expect((0...4).map { _ in stall.note(progress.snapshot) } == [0, 1, 2, 3, 4])
-        #expect(progress.snapshot.shard == 3 && progress.snapshot.method == 7 && progress.snapshot.size == 20)
+        #expect(progress.snapshot.groupIndex == 3 && progress.snapshot.method == 7 && progress.snapshot.size == 20)
         progress.step()
         #expect((0...1).map { _ in stall.note(progress.snapshot) } == [0, 1])
     }
@@ -28,8 +28,8 @@ struct WatchdogTests {
         progress.park()
         #expect((0..<9).allSatisfy { _ in stall.note(progress.snapshot) == 0 })
         progress.unpark()
-        progress.endShard()
-        #expect(progress.snapshot.shard == nil)
+        progress.endGroup()
+        #expect(progress.snapshot.groupIndex == nil)
     }
 
     @Test(

@@ -9,7 +9,7 @@ struct AnnouncementTests {
         stride(from: 10_300, to: 10_420, by: 12).map { (time: Int64) in
             var scenario = ClusterScenario(
                 founders: 5,
-                events: [.init(10_000, .updates(node: caller, shard: 0, count: 20))] + events.map { .init(time, $0) })
+                events: [.init(10_000, .updates(node: caller, group: 0, count: 20))] + events.map { .init(time, $0) })
             scenario.usesCanary = true
             return scenario
         }

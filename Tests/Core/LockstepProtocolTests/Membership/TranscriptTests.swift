@@ -14,7 +14,7 @@ struct TranscriptTests {
         .deletingLastPathComponent().appending(path: "Transcripts")
 
     private static let load = [
-        Timed(900, .updates(node: 0, shard: 0, count: 2)), Timed(950, .updates(node: 1, shard: 0, count: 2)),
+        Timed(900, .updates(node: 0, group: 0, count: 2)), Timed(950, .updates(node: 1, group: 0, count: 2)),
     ]
 
     /// By the name of the file.

@@ -9,7 +9,7 @@ struct WedgeReportTests {
     private func report(groups: Int, members: PeerSet = PeerSet(bits: 7)) -> WedgeReport {
         WedgeReport(
             receivedAtWedge: (0..<groups).map {
-                ReceivedAtWedge(shard: $0, members: members, position: UInt64($0) * 3)
+                ReceivedAtWedge(group: $0, members: members, position: UInt64($0) * 3)
             },
             holders: (0..<groups).map { StateHolders(group: $0, known: PeerSet(bits: 1), possible: PeerSet(bits: 6)) })
     }
@@ -24,9 +24,9 @@ struct WedgeReportTests {
     func ofAllGroupsFitsIntoARow() {
         let sets = (0..<10_000).map { PeerSet(bits: UInt64($0) + 1) }
         let written = WedgeReport(
-            receivedAtWedge: sets.indices.map { ReceivedAtWedge(shard: $0, members: sets[$0], position: 1) },
+            receivedAtWedge: sets.indices.map { ReceivedAtWedge(group: $0, members: sets[$0], position: 1) },
             holders: sets.indices.map { StateHolders(group: $0, known: sets[$0], possible: PeerSet()) })
-        let layout = MembershipLayout(start: 0, shardsMax: sets.count)
+        let layout = MembershipLayout(start: 0, groupsMax: sets.count)
         let memory = SimulatedMemory(size: layout.size)
         var row = OwnMembershipRow(layout: layout, region: memory.region)
         row.write(written.words, to: \.report, number: 0, of: 1)
@@ -40,7 +40,7 @@ struct WedgeReportTests {
     func isNothingIfItIsDamaged() {
         let written = report(groups: 9)
         let words = written.words
-        // The holders follow three words and nine shards. A report may have no holders.
+        // The holders follow three words and nine groups. A report may have no holders.
         let holdersStart = 12
         let countIndices = [0, 2, holdersStart + 2]
         for count in words.indices where count != holdersStart {

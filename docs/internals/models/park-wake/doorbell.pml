@@ -1,6 +1,6 @@
 /*
- * Doorbells: each peer appends the number of the shard that changed to a small ring in its own memory, and the node
- * that parks looks at the rings, not at all shards. An entry is one word: its sequence number with the shard. Optional
+ * Doorbells: each peer appends the number of the group that changed to a small ring in its own memory, and the node
+ * that parks looks at the rings, not at all groups. An entry is one word: its sequence number with the group. Optional
  * definitions vary the rules: see README.md.
  */
 #ifndef PEERS
@@ -14,20 +14,20 @@
 #define LESS 1
 #endif
 #define messages(peer) ((peer) == 0 -> MESSAGES : LESS)
-#define SHARDS 2
+#define GROUPS 2
 #define ENTRIES 2
 
-#define counter(peer, shard) ((peer) * SHARDS + (shard))
-#define entry(peer, number) (PEERS * SHARDS + (peer) * ENTRIES + (number) % ENTRIES)
-#define wakeWord(peer) (PEERS * (SHARDS + ENTRIES) + (peer))
-#define PARKED (PEERS * (SHARDS + ENTRIES + 1))
+#define counter(peer, group) ((peer) * GROUPS + (group))
+#define entry(peer, number) (PEERS * GROUPS + (peer) * ENTRIES + (number) % ENTRIES)
+#define wakeWord(peer) (PEERS * (GROUPS + ENTRIES) + (peer))
+#define PARKED (PEERS * (GROUPS + ENTRIES + 1))
 #define WORDS (PARKED + 1)
 #define isWakeWord(word) ((word) >= wakeWord(0) && (word) < PARKED)
 
 /* Entries are numbered from 1, so that an empty ring holds nothing that is expected. */
-#define pack(number, shard) ((number) * SHARDS + (shard))
-#define numberOf(word) ((word) / SHARDS)
-#define shardOf(word) ((word) % SHARDS)
+#define pack(number, group) ((number) * GROUPS + (group))
+#define numberOf(word) ((word) / GROUPS)
+#define groupOf(word) ((word) % GROUPS)
 
 #define NODE PEERS
 #define PROCESSES (PEERS + 1)
@@ -40,28 +40,28 @@
 #define BITS
 #include "machine.pml"
 
-inline ring() { store(entry(me, pushed), pack(pushed, shard)) }
+inline ring() { store(entry(me, pushed), pack(pushed, group)) }
 
 proctype Peer(byte me) {
-    byte pushed, shard;
-    byte value[SHARDS];
+    byte pushed, group;
+    byte value[GROUPS];
     do
     :: pushed < messages(me) ->
         atomic {
             pushed++;
             if
-            :: shard = 0
-            :: shard = 1
+            :: group = 0
+            :: group = 1
             fi;
-            value[shard] = value[shard] + 1;
+            value[group] = value[group] + 1;
 #ifdef RING_FIRST
             ring()
 #else
-            store(counter(me, shard), value[shard])
+            store(counter(me, group), value[group])
 #endif
         };
 #ifdef RING_FIRST
-        store(counter(me, shard), value[shard]);
+        store(counter(me, group), value[group]);
 #elif !defined(RING_LATE)
         ring();
 #endif
@@ -74,17 +74,17 @@ proctype Peer(byte me) {
 #ifdef RING_LATE
         ring();
 #endif
-        shard = 0
+        group = 0
     :: else -> break
     od
 }
 
-inline lookAt(peer, shard) {
-    seenInAll = seenInAll + memory[counter(peer, shard)] - seen[(peer) * SHARDS + (shard)];
-    seen[(peer) * SHARDS + (shard)] = memory[counter(peer, shard)]
+inline lookAt(peer, group) {
+    seenInAll = seenInAll + memory[counter(peer, group)] - seen[(peer) * GROUPS + (group)];
+    seen[(peer) * GROUPS + (group)] = memory[counter(peer, group)]
 }
 
-/* Reads the next entry of each ring; a lapped reader checks every shard. */
+/* Reads the next entry of each ring; a lapped reader checks every group. */
 inline look() {
     do
     :: atomic {
@@ -101,15 +101,15 @@ inline look() {
         fi
     };
 changed:
-        atomic { lookAt(k, shardOf(word)); word = 0; goto nextRing };
+        atomic { lookAt(k, groupOf(word)); word = 0; goto nextRing };
 lapped:
         word = 0;
         do
         :: atomic {
-            lookAt(word / SHARDS, word % SHARDS);
+            lookAt(word / GROUPS, word % GROUPS);
             word++;
             if
-            :: word == PEERS * SHARDS -> word = 0; break
+            :: word == PEERS * GROUPS -> word = 0; break
             :: else
             fi
         }
@@ -127,7 +127,7 @@ nextRing:
 
 proctype Node(byte me) {
     byte k, word, seenInAll;
-    byte seen[PEERS * SHARDS];
+    byte seen[PEERS * GROUPS];
     byte next[PEERS];
     bool found, isParked;
     d_step {

@@ -160,8 +160,8 @@ package struct ClientRequestHandler: Sendable {
         let channel = try registry.channel(to: request.group)
         guard !request.isLocal, mayLackState(channel) else { return }
         let isServedElsewhere = isServedElsewhere(channel)
-        let progress: String? = try await channel.onPoller { loop, shard in
-            .some(loop.shards.value[shard]?.value.backlog == nil ? nil : loop.progress(of: channel.group))
+        let progress: String? = try await channel.onPoller { loop, groupIndex in
+            .some(loop.groupTable.value[groupIndex]?.value.backlog == nil ? nil : loop.progress(of: channel.group))
         }
         guard isServedElsewhere || progress != nil else { return }
         let reason = progress ?? "Its replica has not caught up with the other members yet."
@@ -182,9 +182,11 @@ package struct ClientRequestHandler: Sendable {
     /// Refuses a new session while the replica loads, so that the client can report the reason at its deadline.
     private func checkLoaded(_ channel: CallChannel) async throws {
         guard channel.options.durability != .inMemory else { return }
-        let progress: String? = try await channel.onPoller { loop, shard in
+        let progress: String? = try await channel.onPoller { loop, groupIndex in
             .some(
-                (loop.replica(shard: shard) as? DurableReplica)?.load.flatMap { _ in loop.progress(of: channel.group) })
+                (loop.replica(groupIndex: groupIndex) as? DurableReplica)?.load.flatMap { _ in
+                    loop.progress(of: channel.group)
+                })
         }
         if let progress {
             throw LockstepError(.notExecuted, "The member \"\(node)\" has opened no session. \(progress)")

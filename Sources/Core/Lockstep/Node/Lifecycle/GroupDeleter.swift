@@ -105,7 +105,7 @@ struct GroupDeleter: Sendable {
             try await report(first.lacking(manifest?.deleted ?? []))
         }
         var done: UInt64 = 0
-        var places = [(place: ShardPlace, channel: CallChannel)]()
+        var places = [(place: GroupPlace, channel: CallChannel)]()
         while true {
             let (state, view) = try await catalogue.first { state, view in
                 state.deletions.round > done
@@ -178,10 +178,14 @@ struct GroupDeleter: Sendable {
         await withCheckedContinuation { (closed: CheckedContinuation<Void, Never>) in
             // In order, so that the group's poller has ended the view in which the group ran.
             pollers.runInOrder(
-                { if $0.poller === channel.queue.poller { $0.remove(shard: channel.shard, because: .deleted(group)) } },
+                {
+                    if $0.poller === channel.queue.poller {
+                        $0.remove(groupIndex: channel.groupIndex, because: .deleted(group))
+                    }
+                },
                 then: { closed.resume() })
         }
-        pollers.forget(group, shard: channel.shard)
+        pollers.forget(group, groupIndex: channel.groupIndex)
         channel.past.withLock { $0 = nil }
         // The signer must not go on with a later log of this name.
         pollers.log?[group]?.applied.store(0, ordering: .relaxed)
@@ -209,7 +213,7 @@ extension GroupRegistry {
 
 extension SendQueue {
     /// Returns true if a task still writes a message of an ended view into some memory.
-    fileprivate func isWritten(at place: ShardPlace) -> Bool {
+    fileprivate func isWritten(at place: GroupPlace) -> Bool {
         state.withLock { state in (0..<RingPlaces.count).contains { state.stale.isWritten(at: place.ring(at: $0)) } }
     }
 }

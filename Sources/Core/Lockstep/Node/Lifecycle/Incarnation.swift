@@ -194,7 +194,7 @@ final class Incarnation: Sendable {
         await wait { clients?.isAnswered ?? true }
     }
 
-    /// Leaves, unless it is out already, and waits until the poller has ended every shard. Nothing happens the second
+    /// Leaves, unless it is out already, and waits until the poller has ended every group. Nothing happens the second
     /// time.
     func leave(because error: LockstepError = LockstepError.hasLeft) async {
         stopServing()
@@ -214,7 +214,7 @@ final class Incarnation: Sendable {
         _ step: PollerProgress.Snapshot, of poller: Poller, after duration: Duration, limit: Duration
     ) -> Bool {
         let channels = registry.hosted.filter { $0.queue.poller === poller }
-        let channel = channels.first { $0.shard == step.shard }
+        let channel = channels.first { $0.groupIndex == step.groupIndex }
         if channel != nil { registry.pollers.stalls.note(duration) }
         for channel in channels { channel.queue.expire(at: now(), Self.isBusy) }
         // An update in the log has ended before. A node that left because of it could never start again.
@@ -280,8 +280,10 @@ final class Incarnation: Sendable {
 extension GroupRegistry {
     /// Describes a poller's current work in words.
     fileprivate func name(of snapshot: PollerProgress.Snapshot) -> String {
-        guard let shard = snapshot.shard else { return "a task that runs on it" }
-        guard let channel = hosted.first(where: { $0.shard == shard }) else { return "a group that is not hosted yet" }
+        guard let groupIndex = snapshot.groupIndex else { return "a task that runs on it" }
+        guard let channel = hosted.first(where: { $0.groupIndex == groupIndex }) else {
+            return "a group that is not hosted yet"
+        }
         guard snapshot.method != 0 else { return "the group \"\(channel.group)\"" }
         let method = channel.method(snapshot.method)?.name ?? ActorSchema.text(ofNumber: snapshot.method)
         return "the method \"\(method)\" of the group \"\(channel.group)\""

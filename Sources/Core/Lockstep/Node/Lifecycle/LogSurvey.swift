@@ -35,7 +35,7 @@ extension Incarnation {
         for poller in pollers.all {
             poller.run { loop in
                 var held: [String: HeldLog] = [:]
-                for case let engine? in loop.shards.value.engines {
+                for case let engine? in loop.groupTable.value.engines {
                     let name = engine.value.group.name
                     held[name] = origins[name].flatMap { engine.value.heldLog(of: $0) }
                 }
@@ -81,7 +81,7 @@ package struct HeldLog: Sendable {
     package func isOfOneSession(with other: HeldLog) -> Bool { session === other.session }
 }
 
-extension ShardEngine {
+extension GroupEngine {
     /// Returns the log if this member is a holder in a view that is not wedged, which is the condition of a leased query too.
     fileprivate func heldLog(of origin: UInt64) -> HeldLog? {
         guard !hasFailed, backlog == nil, let durable = durable as? DurableReplica, let session = durable.session,

@@ -38,9 +38,9 @@ extension Node {
             effects += work.1
             guard let due = work.0 else { continue }
             dues.append(due)
-            channel.queue.poller.run { [shard = channel.shard] loop in
-                loop.shards.value[shard]?.value.driveEffects()
-                loop.shards.value.noteAwaited(shard)
+            channel.queue.poller.run { [groupIndex = channel.groupIndex] loop in
+                loop.groupTable.value[groupIndex]?.value.driveEffects()
+                loop.groupTable.value.noteAwaited(groupIndex)
             }
         }
         return (dues.min().map { $0 - Timestamp(nanoseconds: registry.pollers.clock.nanoseconds) }, effects)
@@ -56,9 +56,9 @@ extension CallChannel {
     fileprivate var state: NodeReport.Group.State? {
         get async {
             // The poller throws only after the node has left.
-            try? await onPoller { loop, shard in
-                loop.hasFailed(shard: shard)
-                    ? nil : loop.shards.value[shard]?.value.state(in: loop.view, loop.catalogue.state).0
+            try? await onPoller { loop, groupIndex in
+                loop.hasFailed(groupIndex: groupIndex)
+                    ? nil : loop.groupTable.value[groupIndex]?.value.state(in: loop.view, loop.catalogue.state).0
             }
         }
     }

@@ -80,7 +80,7 @@ extension Membership {
         (try? await ended.value(as: LockstepError.self)) ?? .hasLeft
     }
 
-    /// Stops the machine and the shards. The thread ends after this job.
+    /// Stops the machine and the groups. The thread ends after this job.
     func end(_ exclusion: Exclusion) {
         guard ending == nil else { return }
         var reason = reasonToLeave ?? LockstepError(exclusion)

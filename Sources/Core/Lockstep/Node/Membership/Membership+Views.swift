@@ -186,12 +186,12 @@ extension Membership: MembershipPort {
     package nonisolated func noteCatalogue(in view: UInt64) { tell { $0.machine.noteInstalled(view) } }
 
     package nonisolated func requestState(
-        of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64
+        of group: GroupID, from sources: [ClusterView.Member], groupIndex: Int, in view: UInt64
     ) {
-        tell { $0.exchange.ask(sources, for: group, shard: shard, in: view) }
+        tell { $0.exchange.ask(sources, for: group, groupIndex: groupIndex, in: view) }
     }
 
-    package nonisolated func transfer(to shard: Int) -> StateProgress? { exchange.progress(of: shard) }
+    package nonisolated func transfer(to groupIndex: Int) -> StateProgress? { exchange.progress(of: groupIndex) }
 
     package nonisolated func noteRestored(group: Int, in view: UInt64) {
         tell { $0.machine.noteRestored(group: group, in: view) }

@@ -22,7 +22,7 @@ struct NodeResources: Sendable {
                 pollers: homes.count
             )
             // The catalogue's part comes first in every region, so that all members know where it is.
-            let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
+            let place = try GroupPlace.allocate(in: region, ringSize: CatalogueGroup.ringSize)
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
             layout = Self.layout(at: try region.allocate(Self.layout(at: 0).size))
             words = BulkLayout(start: try region.allocate(BulkLayout(start: 0).size))
@@ -36,13 +36,13 @@ struct NodeResources: Sendable {
             region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes),
             waitLimits: ViewWaitLimits(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits)
         catalogueQueue = SendQueue(
-            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
+            group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
             poller: pollers.first, region: region)
         calls = MemberCalls(pollers: pollers)
     }
 
     /// Returns the layout of a membership row whose wedge report has room for all groups and the catalogue.
     static func layout(at start: Int) -> MembershipLayout {
-        MembershipLayout(start: start, shardsMax: CatalogueState.groupsMax + 1)
+        MembershipLayout(start: start, groupsMax: CatalogueState.groupsMax + 1)
     }
 }

@@ -19,7 +19,7 @@ final class GroupSurvey: Sendable {
 
     private enum Question: Hashable {
         case poller(Int)
-        case replica(shard: Int)
+        case replica(groupIndex: Int)
     }
 
     private struct PollerAnswer {
@@ -42,13 +42,13 @@ final class GroupSurvey: Sendable {
         var pollers: [PollerAnswer] = []
         /// The catalogue at the first poller's last answer.
         var catalogue: CatalogueState?
-        /// The last answers about each group, by its shard.
+        /// The last answers about each group, by its index.
         var groups: [NodeReport.Group?] = []
-        /// The shards that pollers have read since the last reading.
+        /// The groups that pollers have read since the last reading.
         var fresh: [Int] = []
-        /// The fresh shards in which a member was behind.
+        /// The fresh groups in which a member was behind.
         var delayed: [Int] = []
-        /// The last resources of the replicas that work without their poller, by shard.
+        /// The last resources of the replicas that work without their poller, by their groups' indices.
         var apart: [Int: [ResourceUse]] = [:]
         /// The unanswered questions, with the time at which and the look in which they were asked.
         var open: [Question: (time: Int64, look: Int)] = [:]
@@ -86,21 +86,21 @@ final class GroupSurvey: Sendable {
     func read(_ registry: GroupRegistry, into report: inout NodeReport) async {
         let pollers = registry.pollers.all
         let channels = registry.hosted
-        let shards = channels.map { $0.shard }
-        let lastShard = shards.last ?? 0
+        let groupIndices = channels.map { $0.groupIndex }
+        let lastIndex = groupIndices.last ?? 0
         state.withLock { state in
             while state.pollers.count < pollers.count { state.pollers.append(PollerAnswer()) }
-            while state.groups.count <= lastShard { state.groups.append(nil) }
-            // Deleted groups leave their shards.
-            let hosted = Set(shards)
-            for shard in state.groups.indices where !hosted.contains(shard) {
-                state.groups[shard] = nil
-                state.apart[shard] = nil
+            while state.groups.count <= lastIndex { state.groups.append(nil) }
+            // Deleted groups leave their indices.
+            let hosted = Set(groupIndices)
+            for groupIndex in state.groups.indices where !hosted.contains(groupIndex) {
+                state.groups[groupIndex] = nil
+                state.apart[groupIndex] = nil
             }
         }
         await ask(pollers) { [self] loop, poller in
-            let isComplete = state.withLock { $0.pollers[poller.index].begin(groups: shards.count) }
-            read(shards[...], in: loop, of: poller, isComplete: isComplete)
+            let isComplete = state.withLock { $0.pollers[poller.index].begin(groups: groupIndices.count) }
+            read(groupIndices[...], in: loop, of: poller, isComplete: isComplete)
         }
         // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
         if case let delayed = state.withLock({ $0.delayed }), !delayed.isEmpty {
@@ -112,7 +112,9 @@ final class GroupSurvey: Sendable {
             return (Set(exchange(&state.fresh, with: [])), pollers.allSatisfy { state.open[.poller($0.index)] == nil })
         }
         // The queues of a stuck poller still grow.
-        for (shard, channel) in zip(shards, channels) where fresh.contains(shard) || !isAnswered { read(channel) }
+        for (groupIndex, channel) in zip(groupIndices, channels) where fresh.contains(groupIndex) || !isAnswered {
+            read(channel)
+        }
         let known = state.withLock { $0 }
         for use in (known.pollers.map(\.resources) + known.apart.values).joined() {
             report.resources.keepFullest(use, of: use.group)
@@ -123,10 +125,10 @@ final class GroupSurvey: Sendable {
             if report.busySeconds > 0 { report.mode = .busy }
             return report
         }
-        report.groups = shards.indices.map { index in
-            var group = known.groups[shards[index]] ?? NodeReport.Group(channels[index])
+        report.groups = groupIndices.indices.map { index in
+            var group = known.groups[groupIndices[index]] ?? NodeReport.Group(channels[index])
             group.busySeconds = max(
-                report.pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: shards[index])))
+                report.pollers[group.poller].busySeconds, known.seconds(of: .replica(groupIndex: groupIndices[index])))
             return group
         }
     }
@@ -145,14 +147,14 @@ final class GroupSurvey: Sendable {
         }
     }
 
-    /// Reads those of the shards that belong to a poller, some in each turn, and then answers its question.
-    private func read(_ shards: ArraySlice<Int>, in loop: PollerLoop, of poller: Poller, isComplete: Bool) {
+    /// Reads those of the groups that belong to a poller, some in each turn, and then answers its question.
+    private func read(_ groupIndices: ArraySlice<Int>, in loop: PollerLoop, of poller: Poller, isComplete: Bool) {
         let catalogue = loop.catalogue.state
-        for shard in shards.prefix(Self.groupsPerTurn)
-        where isComplete || loop.shards.value[shard]?.value.restingView != loop.view.number {
-            read(shard, in: loop, of: poller, catalogue)
+        for groupIndex in groupIndices.prefix(Self.groupsPerTurn)
+        where isComplete || loop.groupTable.value[groupIndex]?.value.restingView != loop.view.number {
+            read(groupIndex, in: loop, of: poller, catalogue)
         }
-        if case let rest = shards.dropFirst(Self.groupsPerTurn), !rest.isEmpty {
+        if case let rest = groupIndices.dropFirst(Self.groupsPerTurn), !rest.isEmpty {
             poller.run { [self] in read(rest, in: $0, of: poller, isComplete: isComplete) }
             return
         }
@@ -164,8 +166,10 @@ final class GroupSurvey: Sendable {
         }
     }
 
-    private func read(_ shard: Int, in loop: PollerLoop, of poller: Poller, _ catalogue: CatalogueState) {
-        guard let replica = loop.replica(shard: shard), let engine = loop.shards.value[shard] else { return }
+    private func read(_ groupIndex: Int, in loop: PollerLoop, of poller: Poller, _ catalogue: CatalogueState) {
+        guard let replica = loop.replica(groupIndex: groupIndex), let engine = loop.groupTable.value[groupIndex] else {
+            return
+        }
         let name = engine.value.group.name
         var (groupState, reason) = engine.value.state(in: loop.view, catalogue)
         if groupState == .restoring || groupState == .recovering { reason = loop.progress(of: engine.value.group) }
@@ -188,28 +192,30 @@ final class GroupSurvey: Sendable {
         let isApart = buffer != nil || engine.value.durable != nil
         engine.value.restingView = groupState == .active && delayedBy.isEmpty && !isApart ? loop.view.number : nil
         let isFree = state.withLock { state in
-            state.fresh.append(shard)
-            if state.groups[shard] == nil { state.groups[shard] = NodeReport.Group(name: name, poller: poller.index) }
-            state.groups[shard]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
-            state.groups[shard]?.noteCommonPause(in: pauseView, at: now())
-            if !delayedBy.isEmpty { state.delayed.append(shard) }
+            state.fresh.append(groupIndex)
+            if state.groups[groupIndex] == nil {
+                state.groups[groupIndex] = NodeReport.Group(name: name, poller: poller.index)
+            }
+            state.groups[groupIndex]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
+            state.groups[groupIndex]?.noteCommonPause(in: pauseView, at: now())
+            if !delayedBy.isEmpty { state.delayed.append(groupIndex) }
             state.pollers[poller.index].resources.keepFullest(early, of: name)
             state.pollers[poller.index].resources.keepFullest(backlog, of: name)
             if let buffer { state.pollers[poller.index].resources.keepFullest(buffer, of: name) }
-            return state.begin(.replica(shard: shard))
+            return state.begin(.replica(groupIndex: groupIndex))
         }
         guard isFree else { return }
         replica.inspect { [self] replica in
             let figures = replica?.figures ?? ReplicaFigures()
             let resources = (replica as? any ActorReplicaState)?.resources ?? []
             state.withLock { state in
-                state.groups[shard]?.replica = figures
+                state.groups[groupIndex]?.replica = figures
                 if isApart {
-                    state.apart[shard] = resources.map { ResourceUse($0.kind, $0.used, of: $0.limit, group: name) }
+                    state.apart[groupIndex] = resources.map { ResourceUse($0.kind, $0.used, of: $0.limit, group: name) }
                 } else {
                     for use in resources { state.pollers[poller.index].resources.keepFullest(use, of: name) }
                 }
-                state.end(.replica(shard: shard))
+                state.end(.replica(groupIndex: groupIndex))
             }
         }
     }
@@ -217,7 +223,7 @@ final class GroupSurvey: Sendable {
     /// Reads the numbers that need no poller, and lets the queue measure updates from now on.
     private func read(_ channel: CallChannel) {
         let queue = channel.queue
-        let shard = channel.shard
+        let groupIndex = channel.groupIndex
         let name = channel.group.name
         let histogram =
             queue.state.withLock { $0.sampler.histogram }
@@ -234,18 +240,18 @@ final class GroupSurvey: Sendable {
         let counts = histogram.counts
         let uses = [calls, kept.changes, kept.bytes, ring, channel.past.withLock { $0 }?.use]
         state.withLock { state in
-            var group = state.groups[shard].take() ?? NodeReport.Group(channel)
+            var group = state.groups[groupIndex].take() ?? NodeReport.Group(channel)
             group.replicas = replicas
             group.waitingSenders = senders
             if counts.count > 0 { group.latency = counts }
             if let failure { group.note(.failed, failure.message, []) }
-            state.groups[shard] = group
+            state.groups[groupIndex] = group
             for case let use? in uses { state.pollers[group.poller].resources.keepFullest(use, of: name) }
         }
     }
 }
 
-extension ShardEngine {
+extension GroupEngine {
     /// Returns the state of the group, apart from a failure, which its queue knows.
     func state(in view: ClusterView, _ catalogue: CatalogueState) -> (NodeReport.Group.State, reason: String?) {
         if let dispute = catalogue.dispute(in: group) { return (.suspended, dispute.message) }

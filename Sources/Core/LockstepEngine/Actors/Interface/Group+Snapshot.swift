@@ -18,8 +18,8 @@ extension Group {
         ) {
             // The snapshot has every update that any caller has seen.
             try await channel.look(StateWaiter { $1.succeed(()) }, .linearizable, deadline: limit.deadline)
-            try await channel.onPoller { loop, shard in
-                (loop.replica(shard: shard) as? DurableReplica)?.requestSnapshot(reply, whole: whole)
+            try await channel.onPoller { loop, groupIndex in
+                (loop.replica(groupIndex: groupIndex) as? DurableReplica)?.requestSnapshot(reply, whole: whole)
             }
         }
     }

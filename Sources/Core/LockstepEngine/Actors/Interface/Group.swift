@@ -111,7 +111,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 
     /// Sets whether this member runs the group's effects.
     package func setRunsEffects(_ runsEffects: Bool) async throws {
-        try await channel.onPoller { loop, shard in loop.setRunsEffects(runsEffects, shard: shard) }
+        try await channel.onPoller { loop, groupIndex in loop.setRunsEffects(runsEffects, groupIndex: groupIndex) }
     }
 
     /// Returns the outcome of an update of this group, whichever member or client has made it.

@@ -71,8 +71,8 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
 
     /// Looks at this node's receiver, or changes it, between two messages.
     public func read<Value: Sendable>(_ body: @escaping @Sendable (inout Receiver) -> Value) async throws -> Value {
-        try await channel.current.onPoller { loop, shard in
-            (loop.replica(shard: shard) as? RawReplica<Receiver>).map { body(&$0.receiver.value) }
+        try await channel.current.onPoller { loop, groupIndex in
+            (loop.replica(groupIndex: groupIndex) as? RawReplica<Receiver>).map { body(&$0.receiver.value) }
         }
     }
 

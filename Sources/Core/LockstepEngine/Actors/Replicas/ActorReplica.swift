@@ -250,7 +250,7 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
         descriptor header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
-        // The only error is the missing message, which fails the shard after this batch.
+        // The only error is the missing message, which fails the group after this batch.
         guard let whole = try? queue.takeBulk(message.payload) else {
             damage = .missingMessage
             return restoring.value.interrupt()

@@ -1,4 +1,4 @@
-/// The record of how the views of a shard ended, in which a call of an earlier view can be looked up.
+/// The record of how the views of a group ended, in which a call of an earlier view can be looked up.
 struct CallHistory {
     private var views: [Ended] = []
     private static let viewsMax = 64

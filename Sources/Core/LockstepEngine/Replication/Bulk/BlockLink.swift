@@ -154,7 +154,7 @@ struct BlockLink {
         fabric.region.storeReleasing(tag | UInt64(sent), at: layout.sent(to: peer))
         fabric.region.storeReleasing(tag | UInt64(taken), at: layout.taken(from: peer))
         fabric.push(layout.sent(to: peer)..<layout.taken(from: peer) + 8, to: PeerSet([peer]))
-        fabric.notify(PeerSet([peer]), of: CatalogueShard.id) { true }
+        fabric.notify(PeerSet([peer]), of: CatalogueGroup.number) { true }
         return true
     }
 

@@ -17,7 +17,8 @@ package final class CallChannel: Sendable {
     let valueLimit: ValueLimit
     /// Longer calls are encoded in memory of their own.
     private static let scratchSize = 1024
-    package let shard: Int
+    /// The group's index on this node, in the table of its poller.
+    package let groupIndex: Int
     private let partition: Int
     let placement: ReplicaPlacement
     private let ringSize: Int
@@ -31,11 +32,11 @@ package final class CallChannel: Sendable {
     private let successor = Mutex<CallChannel?>(nil)
 
     init(
-        group: GroupID, shard: Int, partition: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
+        group: GroupID, groupIndex: Int, partition: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
         actorType: Any.Type?, placement: ReplicaPlacement, isClientAware: Bool, registry: GroupRegistry
     ) {
         self.group = group
-        self.shard = shard
+        self.groupIndex = groupIndex
         self.partition = partition
         self.ringSize = ringSize
         self.options = options
@@ -48,9 +49,9 @@ package final class CallChannel: Sendable {
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
         methods = schema.methodsByNumber
-        let poller = registry.pollers.place(group, shard: shard, on: partition)
+        let poller = registry.pollers.place(group, groupIndex: groupIndex, on: partition)
         queue = registry.makeQueue(
-            group, shard: shard, on: poller, ringSize: ringSize, options: options)
+            group, groupIndex: groupIndex, on: poller, ringSize: ringSize, options: options)
         forwarding = ForwardingSession(
             queue, of: actorType.map { _ in schema.type }, options, keepsSession: isClientAware, in: registry)
     }
@@ -208,17 +209,17 @@ package final class CallChannel: Sendable {
     package func onPoller<Value: Sendable>(_ body: @escaping @Sendable (PollerLoop, Int) -> Value?) async throws
         -> Value
     {
-        let shard = shard
-        return try await registry.on(queue.poller) { loop in body(loop, shard) }
+        let groupIndex = groupIndex
+        return try await registry.on(queue.poller) { loop in body(loop, groupIndex) }
     }
 
     /// Runs `body` between two updates, on the thread of the replica.
     package func onReplica<Value: Sendable>(_ body: @escaping @Sendable (any ReplicaState) -> Value) async throws
         -> Value
     {
-        let shard = shard
+        let groupIndex = groupIndex
         return try await registry.on(queue.poller) { loop, answer in
-            guard let replica = loop.replica(shard: shard) else { return answer(nil) }
+            guard let replica = loop.replica(groupIndex: groupIndex) else { return answer(nil) }
             replica.inspect { answer($0.map(body)) }
         }
     }
@@ -237,7 +238,8 @@ package final class CallChannel: Sendable {
             hash = await BlockingThread.value(named: "lockstep-hash") { hashState().finalize() }
         }
         let log = registry.pollers.log?[group]
-        return try await onPoller { [hash] loop, shard in loop.status(shard: shard, replica, stateHash: hash, log: log)
+        return try await onPoller { [hash] loop, groupIndex in
+            loop.status(groupIndex: groupIndex, replica, stateHash: hash, log: log)
         }
     }
 
@@ -246,8 +248,8 @@ package final class CallChannel: Sendable {
         switch call.origin {
         case .member(let message):
             // In this order: an update that runs in between is found.
-            let (isOver, lacksState) = try await onPoller { loop, shard in
-                (loop.hasFailed(shard: shard), loop.lacksState(shard: shard))
+            let (isOver, lacksState) = try await onPoller { loop, groupIndex in
+                (loop.hasFailed(groupIndex: groupIndex), loop.lacksState(groupIndex: groupIndex))
             }
             guard !lacksState else { return .unknown }
             return try await onActor { $0.outcome(of: message, isOver: isOver) } ?? .unknown
@@ -267,26 +269,26 @@ package final class CallChannel: Sendable {
         }
     }
 
-    /// Asks the poller to turn the group's shard.
-    package func mark() { queue.poller.mark(shard) }
+    /// Asks the poller to turn the group.
+    package func mark() { queue.poller.mark(groupIndex) }
 
-    /// Makes the shard known to the poller, and then to the other members.
+    /// Makes the group known to the poller, and then to the other members.
     package func open(
         delivery: OrderedMulticast.DeliveryOrder = .total, _ makeReplica: @escaping @Sendable () -> ReplicaFeatures
     ) async throws {
         try await clock.waitUntilCompared(deadline: deadline)
         let group = group
-        let shard = shard
+        let groupIndex = groupIndex
         let queue = queue
         let placement = placement
         let positionMax = options.positionMax
         let screen = ArgumentScreen(group, schema, on: queue.poller)
         queue.poller.run { [repairPause = options.repairPause] loop in
-            let engine = ShardEngine(
+            let engine = GroupEngine(
                 group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,
                 screen: screen, repairPause: repairPause, features: makeReplica()
             )
-            loop.add(engine, at: shard)
+            loop.add(engine, at: groupIndex)
         }
         let home = queue.poller.home
         let place = try registry.takePlace(ringSize: ringSize, isReadInPlace: actorType == nil, near: home)
@@ -300,7 +302,7 @@ package final class CallChannel: Sendable {
     }
 
     /// Registers this node's memory for the group with all members, and returns the location that they have recorded.
-    private func register(_ place: ShardPlace) async throws -> ShardPlace {
+    private func register(_ place: GroupPlace) async throws -> GroupPlace {
         let registration = Registration(
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil,
             isMovable: actorType != nil && !schema.isViewAware && !options.needsReplica, place: place,
@@ -363,10 +365,10 @@ package final class CallChannel: Sendable {
         }
     }
 
-    /// Removes the shard from its poller.
+    /// Removes the group from its poller.
     package func close(because error: LockstepError) {
-        let shard = shard
-        queue.poller.run { $0.remove(shard: shard, because: error) }
+        let groupIndex = groupIndex
+        queue.poller.run { $0.remove(groupIndex: groupIndex, because: error) }
     }
 }
 

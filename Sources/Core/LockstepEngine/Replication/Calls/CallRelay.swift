@@ -151,7 +151,7 @@ extension CallChannel {
             try checkBeforeLogging(message)
         } catch {
             // While builds differ, the replicas refuse the call themselves, and it is tried again until the builds agree.
-            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else {
+            guard try await onPoller({ $0.groupTable.value[$1]?.value.active?.value.part.mixesBuilds == true }) else {
                 throw error
             }
         }

@@ -46,7 +46,7 @@ package final class GroupRegistry: Sendable {
 
     private struct State {
         var groups: [GroupID: CallChannel] = [:]
-        /// The values of `groups`, in the order of their shards.
+        /// The values of `groups`, in the order of their indices.
         var hosted: [CallChannel] = []
         /// The groups that this node is about to host.
         var reserved: Set<GroupID> = []
@@ -54,10 +54,10 @@ package final class GroupRegistry: Sendable {
         var deleting: Set<GroupID> = []
         /// The latest groups that were deleted while this node hosted them, oldest first.
         var deleted: [GroupID] = []
-        /// The number of shards ever assigned; the catalogue's is the first.
-        var shardsEver = CatalogueShard.index + 1
+        /// The number of group indices ever assigned; the catalogue's is the first.
+        var indicesEver = CatalogueGroup.index + 1
         /// Memory that was taken and that no member knows of.
-        var spare: [(place: ShardPlace, home: PollerHome)] = []
+        var spare: [(place: GroupPlace, home: PollerHome)] = []
         /// The reason why the node is no longer a member.
         var departure: LockstepError?
         /// The registry of the node's next incarnation.
@@ -114,7 +114,7 @@ package final class GroupRegistry: Sendable {
             )
         }
         let ringSize = options.sends ? options.ringBytes ?? ringSize : 0
-        let shard = try state.withLock { state throws(LockstepError) in
+        let groupIndex = try state.withLock { state throws(LockstepError) in
             if let departure = state.departure { throw departure }
             guard view.me.role.hosts else { throw Self.isWitness }
             guard !state.deleting.contains(group) else { throw LockstepError.isBeingDeleted(group) }
@@ -124,21 +124,22 @@ package final class GroupRegistry: Sendable {
                     .groupHostedTwice, "This node hosts \"\(group)\" already. Host it once, and share its handle."
                 )
             }
-            defer { state.shardsEver += 1 }
-            return state.shardsEver
+            defer { state.indicesEver += 1 }
+            return state.indicesEver
         }
         return CallChannel(
-            group: group, shard: shard, partition: options.poller ?? group.partition, ringSize: ringSize,
+            group: group, groupIndex: groupIndex, partition: options.poller ?? group.partition, ringSize: ringSize,
             options: options, schema: schema, actorType: type, placement: placement, isClientAware: isClientAware,
             registry: self
         )
     }
 
     func makeQueue(
-        _ group: GroupID, shard: Int, on poller: Poller, ringSize: Int, options: GroupOptions
+        _ group: GroupID, groupIndex: Int, on poller: Poller, ringSize: Int, options: GroupOptions
     ) -> SendQueue {
         SendQueue(
-            group: group, shard: shard, ringSize: ringSize, poller: poller, region: region, catalogue: catalogueQueue,
+            group: group, groupIndex: groupIndex, ringSize: ringSize, poller: poller, region: region,
+            catalogue: catalogueQueue,
             changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts,
             bulk: options.durability == .inMemory ? pollers.bulk : nil, trustsLease: configuration.reads == .leased
         )
@@ -169,7 +170,7 @@ package final class GroupRegistry: Sendable {
                 state.reserved.remove(channel.group)
                 guard state.departure == nil else { return }
                 state.groups[channel.group] = channel
-                let previous = state.hosted.lastIndex { $0.shard < channel.shard } ?? -1
+                let previous = state.hosted.lastIndex { $0.groupIndex < channel.groupIndex } ?? -1
                 state.hosted.insert(channel, at: previous + 1)
             }
         }
@@ -232,7 +233,7 @@ package final class GroupRegistry: Sendable {
         references.follow(registry)
     }
 
-    /// The groups that can be called, in the order of their shards.
+    /// The groups that can be called, in the order of their indices.
     package var hosted: [CallChannel] { state.withLock { $0.hosted } }
 
     /// The error for requests that come after the node has left.
@@ -243,12 +244,12 @@ package final class GroupRegistry: Sendable {
     )
 
     /// Takes back memory that no member knows of.
-    package func giveBack(_ place: ShardPlace, near home: PollerHome) {
+    package func giveBack(_ place: GroupPlace, near home: PollerHome) {
         state.withLock { $0.spare.append((place, home)) }
     }
 
     /// Returns memory for a group's counter row and ring.
-    func takePlace(ringSize: Int, isReadInPlace: Bool, near home: PollerHome) throws -> ShardPlace {
+    func takePlace(ringSize: Int, isReadInPlace: Bool, near home: PollerHome) throws -> GroupPlace {
         let spare = state.withLock { state in
             state.spare.firstIndex { spare in
                 spare.place.ringSize == ringSize && spare.place.isReadInPlace == isReadInPlace && spare.home == home
@@ -256,7 +257,7 @@ package final class GroupRegistry: Sendable {
         }
         if let spare { return spare.place }
         do {
-            return try ShardPlace.allocate(in: region, ringSize: ringSize, isReadInPlace: isReadInPlace, near: home)
+            return try GroupPlace.allocate(in: region, ringSize: ringSize, isReadInPlace: isReadInPlace, near: home)
         } catch {
             throw LockstepError(error)
         }

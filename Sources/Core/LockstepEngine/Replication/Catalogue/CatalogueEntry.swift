@@ -3,8 +3,8 @@ import LockstepProtocol
 
 /// One group, as all members know it.
 struct CatalogueEntry: Codable, Sendable {
-    /// The number that all members know the shard by.
-    let shardID: Int
+    /// The number that all members know the group by.
+    let groupNumber: Int
     /// The poller partition that carries the group's messages.
     let partition: Int
     let plan: PlacementPlan
@@ -53,7 +53,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     struct Host: Codable {
-        let place: ShardPlace
+        let place: GroupPlace
         let schema: ActorSchema
         let usesCanary: Bool
         let runsInline: Bool
@@ -80,8 +80,8 @@ struct CatalogueEntry: Codable, Sendable {
         case whole
     }
 
-    init(shardID: Int, _ registration: Registration) {
-        self.shardID = shardID
+    init(groupNumber: Int, _ registration: Registration) {
+        self.groupNumber = groupNumber
         partition = registration.partition
         plan = registration.plan
         keepsState = registration.hasState
@@ -98,7 +98,7 @@ struct CatalogueEntry: Codable, Sendable {
         _ registration: Registration, of member: ClusterView.Member, isLeaving: Bool, in view: ClusterView,
         _ loads: ReplicaLoads
     )
-        -> ShardPlace
+        -> GroupPlace
     {
         let node = member.incarnation
         let known = hosts[node]
@@ -332,7 +332,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Returns the identity of a history that begins in a view. Incarnations are random, so no clock is needed.
     private func makeHistory(in view: ClusterView) -> HistoryID {
-        HistoryID(value: StableHash.mix(StableHash.mix(view.members[0].incarnation, view.number), UInt64(shardID)))
+        HistoryID(value: StableHash.mix(StableHash.mix(view.members[0].incarnation, view.number), UInt64(groupNumber)))
     }
 
     /// Chooses the first replica with the state as the canary, if all replicas want one.
@@ -420,7 +420,7 @@ struct CatalogueEntry: Codable, Sendable {
         let known = members(.whole) + (isRestored ? [view.me] : [])
         guard !view.members.allSatisfy({ !$0.role.votes || known.contains($0) }) else { return nil }
         return StateHolders(
-            group: shardID, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
+            group: groupNumber, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
     }
 
     /// True if the group is new, and does not serve yet.

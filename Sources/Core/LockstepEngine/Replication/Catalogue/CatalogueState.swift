@@ -11,15 +11,15 @@ package struct CatalogueState: Codable, Sendable {
     static let placedMax = 2048
 
     private var groups = CatalogueEntries()
-    /// The catalogue's own shard ID is 0.
-    private var lastShardID = CatalogueShard.id
+    /// The catalogue's own group number is 0.
+    private var lastGroupNumber = CatalogueGroup.number
     /// The time at which the first group was hosted.
     package private(set) var began: Timestamp?
     package private(set) var deletions = Deletions()
     package private(set) var denialLedger = DenialLedger()
     package private(set) var quarantines = QuarantineBook()
-    /// The shard IDs of deleted groups, which are used again.
-    private var freeShardIDs: [Int] = []
+    /// The numbers of deleted groups, which are used again.
+    private var freeGroupNumbers: [Int] = []
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
     package private(set) var complete: Set<UInt64> = []
     /// The members that are about to leave, by incarnation. A resize may still make them host groups.
@@ -69,7 +69,7 @@ package struct CatalogueState: Codable, Sendable {
                 groups[registration.group] = entry
                 return .contested(objection)
             }
-            entry = CatalogueEntry(shardID: entry.shardID, registration)
+            entry = CatalogueEntry(groupNumber: entry.groupNumber, registration)
             entry.durable = next
         }
         entry.durable?.excuse(complete)
@@ -155,7 +155,7 @@ package struct CatalogueState: Codable, Sendable {
         let members = Set(view.members.map(\.incarnation))
         loads = groups.values.reduce(into: ReplicaLoads()) { if $1.plan.replicaCount != nil { $0.add($1.replicas) } }
         // In one order on all members, because each choice changes the loads for the next.
-        for group in groups.map({ ($0.value.shardID, $0.key) }).sorted(by: { $0.0 < $1.0 }).map(\.1) {
+        for group in groups.map({ ($0.value.groupNumber, $0.key) }).sorted(by: { $0.0 < $1.0 }).map(\.1) {
             guard var entry = groups.removeValue(forKey: group) else { continue }
             let isCounted = entry.plan.replicaCount != nil
             if isCounted { loads.add(entry.replicas, count: -1) }
@@ -202,7 +202,7 @@ package struct CatalogueState: Codable, Sendable {
     private mutating func removeDeleted() {
         for (group, closing) in deletions.closing.sorted(by: { $0.key < $1.key }) {
             guard let entry = groups.removeValue(forKey: group) else { continue }
-            freeShardIDs.append(entry.shardID)
+            freeGroupNumbers.append(entry.groupNumber)
             if !entry.plan.isEveryone { placedCount -= 1 }
             if entry.plan.replicaCount != nil { loads.add(entry.replicas, count: -1) }
             if closing.erasesAnyLog, !entry.origins.isEmpty {
@@ -214,9 +214,9 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     private mutating func makeEntry(_ registration: Registration) -> CatalogueEntry {
-        if let free = freeShardIDs.popLast() { return CatalogueEntry(shardID: free, registration) }
-        lastShardID += 1
-        return CatalogueEntry(shardID: lastShardID, registration)
+        if let free = freeGroupNumbers.popLast() { return CatalogueEntry(groupNumber: free, registration) }
+        lastGroupNumber += 1
+        return CatalogueEntry(groupNumber: lastGroupNumber, registration)
     }
 
     // MARK: - Rebalancing
@@ -408,7 +408,7 @@ package struct CatalogueState: Codable, Sendable {
 
     /// The members without which a group does not begin, by name.
     package func missing(in group: GroupID, of view: ClusterView) -> [String] {
-        guard group != CatalogueShard.group, let entry = groups[group.name], entry.stage == .waiting else { return [] }
+        guard group != CatalogueGroup.group, let entry = groups[group.name], entry.stage == .waiting else { return [] }
         return entry.missing(in: view).map(\.name)
     }
 
@@ -513,7 +513,7 @@ package struct CatalogueState: Codable, Sendable {
         guard let me = members.firstIndex(where: { $0.rank == view.rank }) else { return nil }
         let hosts = members.compactMap { entry.hosts[$0.incarnation] }
         let ring = entry.rings?.present
-        let layout = ShardLayout(
+        let layout = GroupLayout(
             view: view.number,
             members: zip(members, hosts).map { member, host in
                 .init(
@@ -529,7 +529,7 @@ package struct CatalogueState: Codable, Sendable {
             entry.hosts[member.incarnation].map { (member: member.name, schema: $0.schema) }
         }
         return GroupPart(
-            shardID: entry.shardID, partition: entry.partition, layout: layout,
+            groupNumber: entry.groupNumber, partition: entry.partition, layout: layout,
             copiesMessages: entry.rings?.isCopied ?? true,
             members: members,
             unavailableMethods: UnavailableMethods(releases),
@@ -561,11 +561,11 @@ package struct CatalogueState: Codable, Sendable {
 
 /// A node's part in a group, from one view to the next.
 package struct GroupPart: Sendable {
-    /// The number that all members know its shard by.
-    let shardID: Int
+    /// The number that all members know the group by.
+    let groupNumber: Int
     /// The poller partition that carries the group's messages.
     let partition: Int
-    package let layout: ShardLayout
+    package let layout: GroupLayout
     /// True if this node copies each message before it is delivered, and checks the copy.
     let copiesMessages: Bool
     /// The replicas, in the order of the layout.

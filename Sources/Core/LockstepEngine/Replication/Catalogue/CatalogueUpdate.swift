@@ -65,7 +65,7 @@ package struct Registration: Codable, Sendable {
     let hasState: Bool
     /// True if the group's replicas are balanced with those of other groups.
     let isMovable: Bool
-    let place: ShardPlace
+    let place: GroupPlace
     /// The poller partition that carries the group's messages and determines its poller.
     let partition: Int
     /// True if the member would run updates behind, or as, the group's canary.
@@ -84,7 +84,7 @@ package struct Registration: Codable, Sendable {
     init(
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
         hasState: Bool = true, isMovable: Bool = true,
-        place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
+        place: GroupPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
         repairs: Bool = true, time: Timestamp? = nil, directory: DataDirectory? = nil
     ) {
         self.directory = directory
@@ -104,7 +104,7 @@ package struct Registration: Codable, Sendable {
 
     enum Outcome: Sendable {
         /// The group's memory on the member is at this place: the first one, if the member has registered before.
-        case accepted(at: ShardPlace)
+        case accepted(at: GroupPlace)
         /// Another member has registered a schema that is incompatible with this one, for this reason.
         case differs(String)
         /// The other members have this placement.

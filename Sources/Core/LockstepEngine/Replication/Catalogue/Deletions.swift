@@ -19,7 +19,7 @@ package struct Deletions: Codable, Sendable {
         /// True if every log of this name is erased, and false if only the logs of deleted histories are.
         package var erasesAnyLog = false
         /// The memory that each member may use again, by incarnation.
-        package var places: [UInt64: ShardPlace] = [:]
+        package var places: [UInt64: GroupPlace] = [:]
     }
 
     /// The present round; 0 until a member with a log has joined, or a group is deleted.
@@ -52,7 +52,7 @@ package struct Deletions: Codable, Sendable {
         round += 1
     }
 
-    mutating func release(_ places: [UInt64: ShardPlace], of group: String) { closing[group]?.places = places }
+    mutating func release(_ places: [UInt64: GroupPlace], of group: String) { closing[group]?.places = places }
 
     mutating func noteDone(_ round: UInt64, by node: UInt64, in view: ClusterView) {
         reported[node] = round

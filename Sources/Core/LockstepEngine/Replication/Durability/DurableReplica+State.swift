@@ -199,7 +199,7 @@ private struct Loader: Sendable {
             loop.replaySlice = loop.replaySlice ?? ReplaySlice()
             poller.progress.beginReplay()
             let last = runner.log.run(record, [], within: loop.replaySlice)
-            poller.progress.endShard()
+            poller.progress.endGroup()
             guard last < record.end.index else { return done(nil) }
             replay(record.split { $1.index <= last }.tail, then: done)
         }

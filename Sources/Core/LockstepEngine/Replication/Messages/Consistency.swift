@@ -23,7 +23,7 @@ public enum Consistency: Sendable, Hashable {
 /// The mechanism that gives a query its consistency.
 @Wire
 package enum QueryWay: UInt8, Sendable, Codable {
-    /// An empty message gives the query a position in the shard's order.
+    /// An empty message gives the query a position in the group's order.
     case ordered
     /// The query waits for the delivery of all messages that this member has received. That alone does not show that
     /// the other members have not gone on without it.

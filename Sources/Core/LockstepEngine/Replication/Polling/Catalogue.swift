@@ -41,14 +41,14 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
         state = CatalogueState()
     }
 
-    /// The catalogue's own shard: the first that every node takes from its region.
-    static func layout(of view: ClusterView) -> ShardLayout {
-        ShardLayout(
+    /// The catalogue's own group: the first that every node takes from its region.
+    static func layout(of view: ClusterView) -> GroupLayout {
+        GroupLayout(
             view: view.number,
             members: view.members.map { member in
                 .init(
-                    peer: member.peer, row: ShardPlace.catalogue.row(in: view.number),
-                    ring: ShardPlace.catalogue.ring(in: view.number)
+                    peer: member.peer, row: GroupPlace.catalogue.row(in: view.number),
+                    ring: GroupPlace.catalogue.ring(in: view.number)
                 )
             },
             me: view.rank

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// Measures how long the groups of one poller wait for each member. It samples the counters of the shards that have had work, so
+/// Measures how long the groups of one poller wait for each member. It samples the counters of those groups that have had work, so
 /// it adds no message, and an idle poller does not wake up for it.
 final class DelayMeter {
     /// A thing for which a group waits until every replica or holder has done it.
@@ -15,14 +15,14 @@ final class DelayMeter {
     }
 
     private struct Key: Hashable {
-        let shard: Int
+        let groupIndex: Int
         let duty: Duty
     }
 
-    /// The time of the next sample; `.max` while no shard is watched.
+    /// The time of the next sample; `.max` while no group is watched.
     @exclusivity(unchecked) private(set) var deadline = Int64.max
-    /// The shards that have had work since the last sample, or in which a member lagged then.
-    @exclusivity(unchecked) private var shards = ShardSet()
+    /// The groups that have had work since the last sample, or in which a member lagged then.
+    @exclusivity(unchecked) private var watched = GroupIndexSet()
     private let board: LagBoard
     private let limits: LagLimits
     /// The duties in which a member was behind the majority at the last sample.
@@ -43,15 +43,15 @@ final class DelayMeter {
         tally = DelayTally(limits)
     }
 
-    /// Includes a shard in the next sample.
+    /// Includes a group in the next sample.
     @inline(__always)
-    func watch(_ shard: Int) {
-        if !shards.contains(shard) { add(shard) }
+    func watch(_ groupIndex: Int) {
+        if !watched.contains(groupIndex) { add(groupIndex) }
     }
 
-    private func add(_ shard: Int) {
-        shards.grow(to: shard + 1)
-        shards.insert(shard)
+    private func add(_ groupIndex: Int) {
+        watched.grow(to: groupIndex + 1)
+        watched.insert(groupIndex)
         if deadline == .max { deadline = now() + limits.sampleInterval }
     }
 
@@ -62,22 +62,22 @@ final class DelayMeter {
         partlyHidden.expiry = .min
     }
 
-    /// Reads the counters of the watched shards, and from time to time publishes the complaints.
+    /// Reads the counters of the watched groups, and from time to time publishes the complaints.
     func sample(_ loop: PollerLoop, at now: Int64) {
         let lateness = now - deadline
         ownDelay.note(min(lateness, limits.standstill), endingAt: now)
         // A node that was stopped cannot tell for how long the other members were.
         if lateness > limits.standstill / 2 { watches = [:] }
-        shards.keep { read($0, of: loop, at: now) }
-        deadline = shards.isEmpty ? .max : now + limits.sampleInterval
+        watched.keep { read($0, of: loop, at: now) }
+        deadline = watched.isEmpty ? .max : now + limits.sampleInterval
         guard now >= nextVerdict, !loop.isWedged else { return }
         nextVerdict = now + limits.verdictInterval
         board.publish(complaints(of: loop, at: now), in: loop.view.number, by: loop.poller.index, at: now)
     }
 
-    /// Returns true if a member lags in a shard.
-    private func read(_ shard: Int, of loop: PollerLoop, at now: Int64) -> Bool {
-        guard !loop.isWedged, let engine = loop.shards.value[shard], engine.value.hasState,
+    /// Returns true if a member lags in a group.
+    private func read(_ groupIndex: Int, of loop: PollerLoop, at now: Int64) -> Bool {
+        guard !loop.isWedged, let engine = loop.groupTable.value[groupIndex], engine.value.hasState,
             let active = engine.value.active
         else { return false }
         let members = active.value.part.members
@@ -87,7 +87,7 @@ final class DelayMeter {
         for duty in Duty.all where durable != nil || !duty.needsDisk {
             counts.removeAll(keepingCapacity: true)
             for place in members.indices { counts.append(count(duty, at: place, active, durable)) }
-            let key = Key(shard: shard, duty: duty)
+            let key = Key(groupIndex: groupIndex, duty: duty)
             guard let goal = majorityCount else {
                 watches[key] = nil
                 continue
@@ -101,7 +101,7 @@ final class DelayMeter {
 
     /// Returns how far a replica has done a duty; nil if the group does not wait for that replica.
     private func count(
-        _ duty: Duty, at place: Int, _ active: ThreadBound<ShardEngine.Active>, _ durable: (any LoggingReplica)?
+        _ duty: Duty, at place: Int, _ active: ThreadBound<GroupEngine.Active>, _ durable: (any LoggingReplica)?
     )
         -> UInt64?
     {

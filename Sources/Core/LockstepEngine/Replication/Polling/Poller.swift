@@ -4,7 +4,7 @@ import Glibc
 import LockstepFabric
 import Synchronization
 
-/// A thread that moves the bytes of its shards and runs their replicas: an update is a synchronous call on the
+/// A thread that moves the bytes of its groups and runs their replicas: an update is a synchronous call on the
 /// thread that received it.
 ///
 /// It is the executor of the replicas it hosts, so that their isolation is that thread. Between turns it runs a
@@ -55,8 +55,8 @@ package final class Poller: SerialExecutor {
     /// The work that other threads have queued for the poller.
     struct Work {
         var commands: [@Sendable (PollerLoop) -> Void] = []
-        /// Shards that have messages to send.
-        var shards: [Int] = []
+        /// Groups that have messages to send.
+        var groupIndices: [Int] = []
         var jobs: Deque<Job> = []
     }
 
@@ -79,19 +79,19 @@ package final class Poller: SerialExecutor {
         leave { $0.commands.append(command) }
     }
 
-    /// Notes that a shard has messages to send.
-    func mark(_ shard: Int) {
-        if withLoopHere({ $0.mark(shard) }) == nil { leave { $0.shards.append(shard) } }
+    /// Notes that a group has messages to send.
+    func mark(_ groupIndex: Int) {
+        if withLoopHere({ $0.mark(groupIndex) }) == nil { leave { $0.groupIndices.append(groupIndex) } }
     }
 
-    /// Turns a shard for a task that is about to wait for `reply`, if the task runs on the poller's thread or that thread sleeps: to
-    /// wake it and be woken by it would take many times as long. Returns false if the shard has still to be marked.
-    func turn(_ shard: Int, until reply: PendingReply) -> Bool {
-        withLoopHere { $0.turn(shard, until: reply) } ?? borrowLoop(for: shard, until: reply)
+    /// Turns a group for a task that is about to wait for `reply`, if the task runs on the poller's thread or that thread sleeps: to
+    /// wake it and be woken by it would take many times as long. Returns false if the group has still to be marked.
+    func turn(_ groupIndex: Int, until reply: PendingReply) -> Bool {
+        withLoopHere { $0.turn(groupIndex, until: reply) } ?? borrowLoop(for: groupIndex, until: reply)
     }
 
-    /// Turns a shard on this thread; false if the poller is awake, or will be because a caller waits for it.
-    private func borrowLoop(for shard: Int, until reply: PendingReply) -> Bool {
+    /// Turns a group on this thread; false if the poller is awake, or will be because a caller waits for it.
+    private func borrowLoop(for groupIndex: Int, until reply: PendingReply) -> Bool {
         guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return false }
         guard stateLock.takeIfFree() else {
             loopLock.letGo()
@@ -107,8 +107,8 @@ package final class Poller: SerialExecutor {
         waker.noteAwake()
         let mayRest = loop._withUnsafeGuaranteedRef { loop in
             loop.beginBorrowing()
-            if !loop.turn(shard, until: reply) { loop.mark(shard) }
-            return loop.endBorrowing(for: shard) { waker.noteAsleep() }
+            if !loop.turn(groupIndex, until: reply) { loop.mark(groupIndex) }
+            return loop.endBorrowing(for: groupIndex) { waker.noteAsleep() }
         }
         thread.store(sleeping, ordering: .relaxed)
         stateLock.letGo()
@@ -152,11 +152,11 @@ package final class Poller: SerialExecutor {
         return true
     }
 
-    /// Returns the state of a shard to the present reader; nil if a linearizable read would have to wait.
+    /// Returns the state of a group to the present reader; nil if a linearizable read would have to wait.
     func borrowState(of queue: SendQueue) -> LeasedState? {
         loop?._withUnsafeGuaranteedRef { loop in
             // A deleted group leaves its number to a later group.
-            guard let engine = loop.shards.value[queue.shard], engine.value.queue === queue else { return nil }
+            guard let engine = loop.groupTable.value[queue.groupIndex], engine.value.queue === queue else { return nil }
             return engine.value.lendState()
         }
     }
@@ -207,7 +207,7 @@ package final class Poller: SerialExecutor {
     func takeWork(_ work: inout Work) {
         inbox.withLock { inbox in
             swap(&work.commands, &inbox.work.commands)
-            swap(&work.shards, &inbox.work.shards)
+            swap(&work.groupIndices, &inbox.work.groupIndices)
             if work.jobs.isEmpty { swap(&work.jobs, &inbox.work.jobs) }
             hasWork.store(!inbox.work.jobs.isEmpty, ordering: .relaxed)
         }

@@ -3,7 +3,7 @@ import LockstepFabric
 // This node's part in the decisions about replicas that differ. `docs/internals/divergence.md` has the rules.
 extension PollerLoop {
     /// Saves the state of a replica that the catalogue has just stopped, and plans its refill. The replica becomes a spare next.
-    func noteStop(of engine: ThreadBound<ShardEngine>.Place) {
+    func noteStop(of engine: ThreadBound<GroupEngine>.Place) {
         let group = engine.value.group
         guard let number = catalogue.state.audit(of: group)?.stopped[view.me.incarnation],
             engine.value.repair.stoppedView != number
@@ -16,7 +16,7 @@ extension PollerLoop {
     }
 
     /// Takes part in the open poll of a group, and refuses the group's calls while its replicas have no majority.
-    func followAudit(of engine: ThreadBound<ShardEngine>.Place) {
+    func followAudit(of engine: ThreadBound<GroupEngine>.Place) {
         let group = engine.value.group
         if let poll = catalogue.state.audit(of: group)?.poll, poll.number != engine.value.repair.poll,
             engine.value.hasState
@@ -40,7 +40,7 @@ extension PollerLoop {
     }
 }
 
-extension ShardEngine {
+extension GroupEngine {
     fileprivate func saveEvidence(because reason: String) {
         // A state that is still arriving or loading must not replace the evidence.
         guard backlog == nil, durable?.isLive != false else { return }

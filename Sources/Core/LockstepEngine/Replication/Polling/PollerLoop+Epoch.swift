@@ -3,24 +3,24 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-// The shards of a node from one view to the next.
+// The groups of a node from one view to the next.
 extension PollerLoop {
-    /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
+    /// Wedges every group, and returns how far each has received. Stable messages are still delivered.
     func wedge() -> [ReceivedAtWedge] {
         isWedged = true
         delayMeter.endView()
         endSpreading()
-        defer { poller.progress.endShard() }
-        return shards.value.engines.enumerated().compactMap { shard, engine in
+        defer { poller.progress.endGroup() }
+        return groupTable.value.engines.enumerated().compactMap { groupIndex, engine in
             // The watchdog bounds the wait for a canary's update.
-            poller.progress.begin(shard: shard)
+            poller.progress.begin(groupIndex: groupIndex)
             return engine?.value.wedge(fabric)
         }
     }
 
     /// The groups whose state this node was given.
     var restoredGroups: [GroupID] {
-        shards.value.engines.compactMap { $0?.value.isRestored == true ? $0?.value.group : nil }
+        groupTable.value.engines.compactMap { $0?.value.isRestored == true ? $0?.value.group : nil }
     }
 
     /// Ends the view at its trims, and begins the next.
@@ -29,7 +29,7 @@ extension PollerLoop {
     ///   - catalogue: The first poller's catalogue in the new view; nil on the first poller itself.
     ///   - connect: Adds the memory of new members to the fabric, and removes the memory of departed members.
     func install(
-        _ next: ClusterView, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
+        _ next: ClusterView, _ catalogue: CatalogueCopy? = nil, trim: (_ groupNumber: Int) -> Decision.Trim,
         connect: (any Fabric) -> Void
     ) {
         leaveView(trim, catalogue)
@@ -43,29 +43,29 @@ extension PollerLoop {
         isWedged = false
         deferredView.reset()
         // A state that is arriving outlasts the view. All other states are requested again.
-        transfers = transfers.filter { shards.value[$0]?.value.backlog?.isPromising == true }
+        transfers = transfers.filter { groupTable.value[$0]?.value.backlog?.isPromising == true }
         waitingTransfers = []
         beginSpreading()
         if let catalogue { take(catalogue) }
-        let all = Array(shards.value.engines.indices)
+        let all = Array(groupTable.value.engines.indices)
         gatherWrites(of: all) {
-            for shard in all { enter(shard) }
+            for groupIndex in all { enter(groupIndex) }
             beginTransfers()
-            shards.value.noteAllDoorbells()
-            for shard in all { answerSearch(shard) }
+            groupTable.value.noteAllDoorbells()
+            for groupIndex in all { answerSearch(groupIndex) }
             afterCatalogue(in: all)
         }
     }
 
-    /// Lets the entries and the votes that `body` queues for some shards share their writes.
+    /// Lets the entries and the votes that `body` queues for some groups share their writes.
     private func gatherWrites(of changed: [Int], _ body: () -> Void) {
         if let log = log(of: changed) { log.gather(body) } else { body() }
     }
 
-    /// Returns the node's log if any of some shards is durable.
+    /// Returns the node's log if any of some groups is durable.
     func log(of some: some Sequence<Int>) -> NodeLog? {
-        for shard in some {
-            if let durable = shards.value[shard]?.value.durable { return durable.log.node }
+        for groupIndex in some {
+            if let durable = groupTable.value[groupIndex]?.value.durable { return durable.log.node }
         }
         return nil
     }
@@ -84,21 +84,21 @@ extension PollerLoop {
         bulk?.wedge()
     }
 
-    private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
+    private func leaveView(_ trim: (_ groupNumber: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
         // The catalogue comes first: its updates may begin groups, but only in the next view.
-        for engine in shards.value.engines {
+        for engine in groupTable.value.engines {
             guard let engine else { continue }
-            guard let shardID = engine.value.active?.value.part.shardID else {
+            guard let groupNumber = engine.value.active?.value.part.groupNumber else {
                 logMissedView(of: engine.place)
                 continue
             }
             let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
-            engine.value.leave(at: trim(shardID), dropping: refused)
+            engine.value.leave(at: trim(groupNumber), dropping: refused)
         }
     }
 
     /// Logs the ending view for a durable group that began after this node had wedged. Other replicas may have logged that view.
-    private func logMissedView(of engine: ThreadBound<ShardEngine>.Place) {
+    private func logMissedView(of engine: ThreadBound<GroupEngine>.Place) {
         guard rules.contains(.missedView), !engine.value.hasFailed, let durable = engine.value.durable,
             let part = catalogue.state.part(in: engine.value.group, of: view), part.isWhole
         else { return }
@@ -107,8 +107,8 @@ extension PollerLoop {
     }
 
     /// Begins to take part in a group in this view, if it is active and this node is one of its replicas.
-    func enter(_ shard: Int) {
-        guard let engine = shards.value[shard], !engine.value.hasFailed else { return }
+    func enter(_ groupIndex: Int) {
+        guard let engine = groupTable.value[groupIndex], !engine.value.hasFailed else { return }
         let group = engine.value.group
         let isSuspended = catalogue.state.suspension(of: group) != nil
         chooseWay(of: engine.value.queue)
@@ -122,14 +122,15 @@ extension PollerLoop {
         // Other members may have begun in this view. They deliver nothing in it, since this node receives nothing.
         guard !isWedged else { return }
         let part =
-            shard == CatalogueShard.index ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
+            groupIndex == CatalogueGroup.index
+            ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
         if let part {
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
-            shards.value.connect(part.shardID, to: shard)
-            shards.value.noteChanged(shard)
+            groupTable.value.connect(part.groupNumber, to: groupIndex)
+            groupTable.value.noteChanged(groupIndex)
             if engine.value.needsState {
                 // A suspended group may need this replica, so it does not wait for a turn behind groups that serve.
-                if isSuspended { waitingTransfers.prepend(shard) } else { waitingTransfers.append(shard) }
+                if isSuspended { waitingTransfers.prepend(groupIndex) } else { waitingTransfers.append(groupIndex) }
                 beginTransfers()
             }
         } else if catalogue.state.isLost(group) {
@@ -161,7 +162,7 @@ extension PollerLoop {
     /// Every member of a view has the catalogue; a new member receives it from another.
     private var cataloguePart: GroupPart {
         GroupPart(
-            shardID: CatalogueShard.id, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
+            groupNumber: CatalogueGroup.number, partition: CatalogueGroup.partition, layout: Catalogue.layout(of: view),
             copiesMessages: true,
             members: view.members,
             unavailableMethods: UnavailableMethods(), level: 1, isWhole: catalogue.isWhole,
@@ -186,9 +187,9 @@ extension PollerLoop {
     /// Applies a change of the catalogue to some groups; nil stands for all groups.
     private func enter(_ groups: Set<GroupID>?) {
         let changed =
-            groups?.compactMap { shards.value.shardOfGroup[$0] }.sorted() ?? Array(shards.value.engines.indices)
+            groups?.compactMap { groupTable.value.indexOfGroup[$0] }.sorted() ?? Array(groupTable.value.engines.indices)
         gatherWrites(of: changed) {
-            for shard in changed { enter(shard) }
+            for groupIndex in changed { enter(groupIndex) }
             afterCatalogue(in: changed)
         }
     }
@@ -200,13 +201,13 @@ extension PollerLoop {
         onCatalogue?(catalogue.state, view)
         if let book = ownCatalogue?.state.quarantines { poller.lags.quarantineBook.withLock { $0 = book } }
         reportEnds()
-        let engines = changed.compactMap { shards.value[$0] }
+        let engines = changed.compactMap { groupTable.value[$0] }
         for engine in engines where !engine.value.hasFailed {
             guard let entry = catalogue.state.durable(engine.value.group) else { continue }
             // A holder votes after it has logged the view, which it does at the view's end if it had wedged before.
             if !engine.value.isActive, entry.isHolder(view.me.incarnation) { continue }
             engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
-            if entry.stage == .voting { delayMeter.watch(engine.value.queue.shard) }
+            if entry.stage == .voting { delayMeter.watch(engine.value.queue.groupIndex) }
         }
         for engine in engines {
             guard let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
@@ -229,10 +230,10 @@ extension PollerLoop {
         ended.formIntersection(view.members.map(\.incarnation))
     }
 
-    /// Marks the shards that need the lease for a turn, because the lease holds again.
+    /// Marks the groups that need the lease for a turn, because the lease holds again.
     package func noteLease() {
-        for (shard, engine) in shards.value.engines.enumerated() where engine?.value.needsLease == true {
-            shards.value.noteChanged(shard)
+        for (groupIndex, engine) in groupTable.value.engines.enumerated() where engine?.value.needsLease == true {
+            groupTable.value.noteChanged(groupIndex)
         }
     }
 
@@ -241,27 +242,31 @@ extension PollerLoop {
     /// The most states that a poller receives at once. Each takes a thread, buffers and descriptors here and at its source.
     private static let transfersMax = 32
 
-    /// Requests the states of waiting shards, as far as there is room for further transfers.
+    /// Requests the states of waiting groups, as far as there is room for further transfers.
     private func beginTransfers() {
-        transfers = transfers.filter { !hasFailed(shard: $0) && shards.value[$0]?.value.backlog?.isDiscarding == false }
-        while transfers.count < Self.transfersMax, let shard = waitingTransfers.popFirst() {
-            guard let engine = shards.value[shard], engine.value.needsState else { continue }
-            if engine.value.backlog?.isDiscarding == false { transfers.insert(shard) }
-            membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
+        transfers = transfers.filter {
+            !hasFailed(groupIndex: $0) && groupTable.value[$0]?.value.backlog?.isDiscarding == false
+        }
+        while transfers.count < Self.transfersMax, let groupIndex = waitingTransfers.popFirst() {
+            guard let engine = groupTable.value[groupIndex], engine.value.needsState else { continue }
+            if engine.value.backlog?.isDiscarding == false { transfers.insert(groupIndex) }
+            membership.requestState(
+                of: engine.value.group, from: engine.value.sources, groupIndex: groupIndex, in: view.number)
         }
     }
 
-    /// Announces that this node lacks a shard's state, if the members are searching for that state.
-    private func answerSearch(_ shard: Int) {
-        guard let engine = shards.value[shard], catalogue.state.asksForState(of: engine.value.group, in: view),
+    /// Announces that this node lacks a group's state, if the members are searching for that state.
+    private func answerSearch(_ groupIndex: Int) {
+        guard let engine = groupTable.value[groupIndex], catalogue.state.asksForState(of: engine.value.group, in: view),
             !engine.value.mayBeRestored
         else { return }
         announce(.unrestored(group: engine.value.group.name, view: view.number))
     }
 
-    /// Returns the progress of the state transfer that a shard waits for; nil if the shard has its state.
-    func transfer(to shard: Int) -> GroupStatus.Transfer? {
-        guard shards.value[shard]?.value.isRestoring == true, let transfer = membership.transfer(to: shard),
+    /// Returns the progress of the state transfer that a group waits for; nil if the group has its state.
+    func transfer(to groupIndex: Int) -> GroupStatus.Transfer? {
+        guard groupTable.value[groupIndex]?.value.isRestoring == true,
+            let transfer = membership.transfer(to: groupIndex),
             let source = view.members.first(where: { $0.incarnation == transfer.source })
         else { return nil }
         return GroupStatus.Transfer(
@@ -272,14 +277,14 @@ extension PollerLoop {
 
     /// Returns a sentence about the load or the state transfer that delays the calls of a group; nil if there is none.
     package func progress(of group: GroupID) -> String? {
-        guard let shard = shards.value.shardOfGroup[group] else { return nil }
+        guard let groupIndex = groupTable.value.indexOfGroup[group] else { return nil }
         func text(_ fraction: Double, _ duration: Duration) -> String {
             "\(Int(fraction * 100)) % after \(duration.components.seconds) seconds."
         }
-        if let load = shards.value[shard]?.value.durable?.load {
+        if let load = groupTable.value[groupIndex]?.value.durable?.load {
             return "This node is still loading the group from its disk: \(text(load.fraction, load.duration))"
         }
-        if let transfer = transfer(to: shard) {
+        if let transfer = transfer(to: groupIndex) {
             return
                 "This node is still receiving the state from \"\(transfer.source)\": \(text(transfer.fraction, transfer.duration))"
         }
@@ -290,21 +295,21 @@ extension PollerLoop {
 
     /// Hands over the state of a group at this moment of a view, for another member: nil if this node is not in that
     /// view, or has not got the state itself.
-    func giveState(of group: GroupID, in number: UInt64, _ body: @escaping ShardEngine.StateRequest) {
-        guard number == view.number, let engine = shards.value[group] else { return body(nil) }
+    func giveState(of group: GroupID, in number: UInt64, _ body: @escaping GroupEngine.StateRequest) {
+        guard number == view.number, let engine = groupTable.value[group] else { return body(nil) }
         engine.value.giveState(body)
     }
 
-    /// Begins to restore a shard from another member's state, unless the shard cannot use it.
-    func putState(_ shard: Int, position: UInt64, in number: UInt64, _ snapshot: ReplicaSnapshot) {
-        guard number == view.number, let engine = shards.value[shard], engine.value.needsState,
+    /// Begins to restore a group from another member's state, unless the group cannot use it.
+    func putState(_ groupIndex: Int, position: UInt64, in number: UInt64, _ snapshot: ReplicaSnapshot) {
+        guard number == view.number, let engine = groupTable.value[groupIndex], engine.value.needsState,
             engine.value.active?.value.core.maySkip(to: position) == true
         else {
             return snapshot.finish()
         }
         do throws(ProtocolError) {
             try engine.value.restore(from: snapshot, at: position) { [poller] attempt, result in
-                poller.run { $0.finishRestoring(shard, attempt, result) }
+                poller.run { $0.finishRestoring(groupIndex, attempt, result) }
             }
         } catch {
             snapshot.finish()
@@ -312,67 +317,69 @@ extension PollerLoop {
         }
     }
 
-    /// Gives up restoring a shard, because no member can provide its state.
-    func giveUpState(_ shard: Int, in number: UInt64, because reason: String) {
-        guard number == view.number, let engine = shards.value[shard], engine.value.needsState else { return }
-        refuseState(shard, because: LockstepError.notGiven(engine.value.group, reason))
+    /// Gives up restoring a group, because no member can provide its state.
+    func giveUpState(_ groupIndex: Int, in number: UInt64, because reason: String) {
+        guard number == view.number, let engine = groupTable.value[groupIndex], engine.value.needsState else { return }
+        refuseState(groupIndex, because: LockstepError.notGiven(engine.value.group, reason))
     }
 
-    private func refuseState(_ shard: Int, because error: LockstepError) {
-        guard let engine = shards.value[shard] else { return }
+    private func refuseState(_ groupIndex: Int, because error: LockstepError) {
+        guard let engine = groupTable.value[groupIndex] else { return }
         engine.value.refuseState(because: error)
         beginTransfers()
         // Without the catalogue this node cannot be a member.
-        if shard == CatalogueShard.index { return membership.giveUp(error) }
+        if groupIndex == CatalogueGroup.index { return membership.giveUp(error) }
         announce(.refused(group: engine.value.group.name, reason: error.message.cutToSentence))
-        answerSearch(shard)
+        answerSearch(groupIndex)
     }
 
-    private func requestStateAgain(_ shard: Int, wasInterrupted: Bool) {
-        guard let engine = shards.value[shard] else { return }
+    private func requestStateAgain(_ groupIndex: Int, wasInterrupted: Bool) {
+        guard let engine = groupTable.value[groupIndex] else { return }
         engine.value.loseState(wasInterrupted: wasInterrupted)
-        guard engine.value.needsState else { return answerSearch(shard) }
-        membership.requestState(of: engine.value.group, from: engine.value.sources, shard: shard, in: view.number)
+        guard engine.value.needsState else { return answerSearch(groupIndex) }
+        membership.requestState(
+            of: engine.value.group, from: engine.value.sources, groupIndex: groupIndex, in: view.number)
     }
 
-    private func finishRestoring(_ shard: Int, _ attempt: UInt64, _ result: Result<Void, any Error>) {
-        guard let engine = shards.value[shard], engine.value.attempt == attempt else { return }
+    private func finishRestoring(_ groupIndex: Int, _ attempt: UInt64, _ result: Result<Void, any Error>) {
+        guard let engine = groupTable.value[groupIndex], engine.value.attempt == attempt else { return }
         let group = engine.value.group
         switch result {
-        case .success where engine.value.backlog?.hasGap == true: return requestStateAgain(shard, wasInterrupted: false)
+        case .success where engine.value.backlog?.hasGap == true:
+            return requestStateAgain(groupIndex, wasInterrupted: false)
         case .success:
             engine.value.finishRestoring()
             beginTransfers()
-        case .failure(is StateInterruption): return requestStateAgain(shard, wasInterrupted: true)
+        case .failure(is StateInterruption): return requestStateAgain(groupIndex, wasInterrupted: true)
         case .failure(let error as LockstepError) where error.code == .incompatible:
-            return refuseState(shard, because: error)
+            return refuseState(groupIndex, because: error)
         case .failure(let error):
-            return refuseState(shard, because: LockstepError.notRestored(group, error))
+            return refuseState(groupIndex, because: LockstepError.notRestored(group, error))
         }
-        shards.value.noteChanged(shard)
-        if shard == CatalogueShard.index {
+        groupTable.value.noteChanged(groupIndex)
+        if groupIndex == CatalogueGroup.index {
             noteWholeCatalogue()
             noteCatalogue()
             others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }
         } else {
-            announceRestored(shard, attempt)
-            if isWedged, let shardID = engine.value.active?.value.part.shardID {
-                membership.noteRestored(group: shardID, in: view.number)
+            announceRestored(groupIndex, attempt)
+            if isWedged, let groupNumber = engine.value.active?.value.part.groupNumber {
+                membership.noteRestored(group: groupNumber, in: view.number)
             }
         }
     }
 
-    /// Tells all members that a shard has its state. A durable replica first writes and runs the entries that came during the
+    /// Tells all members that a group has its state. A durable replica first writes and runs the entries that came during the
     /// transfer, because the group would wait for those entries once the replica is a holder.
-    private func announceRestored(_ shard: Int, _ attempt: UInt64) {
-        guard let engine = shards.value[shard] else { return }
+    private func announceRestored(_ groupIndex: Int, _ attempt: UInt64) {
+        guard let engine = groupTable.value[groupIndex] else { return }
         let update = CatalogueUpdate.restored(group: engine.value.group.name)
         guard let durable = engine.value.durable else { return announce(update) }
         durable.flush()
         durable.log.node.apply(nil, in: durable.session) { [poller] failure in
             guard failure == nil else { return }
             poller.run { loop in
-                guard let engine = loop.shards.value[shard], engine.value.attempt == attempt else { return }
+                guard let engine = loop.groupTable.value[groupIndex], engine.value.attempt == attempt else { return }
                 engine.value.durable?.whenCaughtUp { [weak loop] in loop?.announce(update) }
             }
         }
@@ -411,10 +418,10 @@ package protocol MembershipPort: Sendable {
     func noteRestored(group: Int, in view: UInt64)
 
     /// Requests the state of a group from any of `sources`.
-    func requestState(of group: GroupID, from sources: [ClusterView.Member], shard: Int, in view: UInt64)
+    func requestState(of group: GroupID, from sources: [ClusterView.Member], groupIndex: Int, in view: UInt64)
 
-    /// Returns the progress of the last request for a shard's state.
-    func transfer(to shard: Int) -> StateProgress?
+    /// Returns the progress of the last request for a group's state.
+    func transfer(to groupIndex: Int) -> StateProgress?
 
     /// Makes this node leave, because it cannot be a member.
     func giveUp(_ error: LockstepError)

@@ -28,8 +28,8 @@ package final class PollerLoop {
     let bulk: BulkStore?
     /// Nil while the view is wedged, or has no member of another host.
     @exclusivity(unchecked) var relay: BlockRelay?
-    /// The poller's shards; the first is the catalogue's.
-    package let shards = ThreadBound(ShardTable())
+    /// The poller's groups; the first is the catalogue's.
+    package let groupTable = ThreadBound(GroupTable())
     let delayMeter: DelayMeter
     private let work = ThreadBound(Poller.Work())
     private let spinner: ThreadBound<Spinner>
@@ -43,7 +43,7 @@ package final class PollerLoop {
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
     let deferredView: DeferredView
-    /// The shards whose state has been requested, and the shards that wait for their turn to request it.
+    /// The groups whose state has been requested, and the groups that wait for their turn to request it.
     var transfers: Set<Int> = []
     var waitingTransfers: Deque<Int> = []
     /// True if this node was last told that it may leave; nil before it is told.
@@ -53,7 +53,7 @@ package final class PollerLoop {
     private let turnsToTheEndMax = 16
     private let helpsPerTurn = 64
     private let turnsNearMax = 8
-    /// The number of polls of one shard before the other shards are turned: half a microsecond. The inbox is checked
+    /// The number of polls of one group before the other groups are turned: half a microsecond. The inbox is checked
     /// every `looksBetweenWork` polls.
     private let looksAtOnce = 256
     private let looksBetweenWork = 16
@@ -65,22 +65,22 @@ package final class PollerLoop {
     private let looksWhileBorrowing = 8
     /// The number of busy turns after which a borrowing task wakes the poller's thread to continue.
     private let turnsToRest = 4
-    /// The last view that was to end because a shard had used enough of its positions.
+    /// The last view that was to end because a group had used enough of its positions.
     private var requestedView: UInt64?
     /// The time until which the thread sleeps.
     private var sleepLimit = Int64.max
     /// The slice that all replays share in this turn; nil until the first of them runs.
     var replaySlice: ReplaySlice?
 
-    /// The state that a turn of one shard needs, besides the shard itself.
+    /// The state that a turn of one group needs, besides the group itself.
     private struct Near {
         /// True while a task runs the loop instead of the poller's thread.
         var isLent = false
         /// The number of times that tasks may still run the loop for their own calls before the next turn.
         var helpsLeft = 0
-        /// True while a shard delivers.
+        /// True while a group delivers.
         var isDelivering = false
-        /// The shard that was busy last.
+        /// The group that was busy last.
         var busy: Int?
     }
 
@@ -102,9 +102,9 @@ package final class PollerLoop {
         delayMeter = DelayMeter(poller.lags)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
-        let engine = ShardEngine(
-            group: CatalogueShard.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
-        add(engine, at: CatalogueShard.index)
+        let engine = GroupEngine(
+            group: CatalogueGroup.group, queue: catalogueQueue, features: ReplicaFeatures(catalogue, state: catalogue))
+        add(engine, at: CatalogueGroup.index)
         beginSpreading()
     }
 
@@ -114,7 +114,7 @@ package final class PollerLoop {
     /// The groups after everything that this node has received in a wedged view. Other members may have delivered those
     /// messages, and may have a group's state as a result.
     package var receivedCatalogue: CatalogueState {
-        guard let ownCatalogue, ownCatalogue.isWhole, let engine = shards.value[CatalogueShard.index] else {
+        guard let ownCatalogue, ownCatalogue.isWhole, let engine = groupTable.value[CatalogueGroup.index] else {
             return catalogue.state
         }
         return ownCatalogue.state { body in engine.value.forEachUndelivered(body) }
@@ -170,18 +170,18 @@ package final class PollerLoop {
     /// are better handled in one batch.
     private var mustLetGo: Bool {
         guard poller.loopLock.isWanted, fabric.isWithinHost, !isAwaited else { return false }
-        guard let busy = near.value.busy, let engine = shards.value[busy], engine.value.takeMostWaiting() > 1 else {
+        guard let busy = near.value.busy, let engine = groupTable.value[busy], engine.value.takeMostWaiting() > 1 else {
             return true
         }
         poller.loopLock.forgetWish()
         return false
     }
 
-    /// True if a caller or a pending effect waits on any shard of this poller.
+    /// True if a caller or a pending effect waits on any group of this poller.
     var isAwaited: Bool {
-        if shards.value.awaited.isEmpty { return false }
-        shards.value.forgetAnswered()
-        return !shards.value.awaited.isEmpty
+        if groupTable.value.awaited.isEmpty { return false }
+        groupTable.value.forgetAnswered()
+        return !groupTable.value.awaited.isEmpty
     }
 
     private func park() {
@@ -211,44 +211,44 @@ package final class PollerLoop {
         poller.progress.step()
         var hasWorked = takeWork()
         if turnNear() { hasWorked = true }
-        if !shards.value.changed.isEmpty {
-            shards.value.beginTurn()
-            // The entries of all these shards share one sync.
-            let log = shards.value.turning.count > 1 ? log(of: shards.value.turning) : nil
+        if !groupTable.value.changed.isEmpty {
+            groupTable.value.beginTurn()
+            // The entries of all these groups share one sync.
+            let log = groupTable.value.turning.count > 1 ? log(of: groupTable.value.turning) : nil
             log?.beginDeferring()
-            for shard in shards.value.turning where turn(shard) {
-                shards.value.noteChanged(shard)
+            for groupIndex in groupTable.value.turning where turn(groupIndex) {
+                groupTable.value.noteChanged(groupIndex)
                 hasWorked = true
             }
             log?.endDeferring()
-            shards.value.endTurn()
+            groupTable.value.endTurn()
         }
         takeDoorbells()
         if turnWatched() { hasWorked = true }
         if relay?.turn(on: fabric) == true { hasWorked = true }
         // A turn may leave work for the next one, such as a task that has got room in a ring; this thread is not woken
         // for that.
-        return hasWorked || !shards.value.changed.isEmpty || poller.isWorkLeft || isStopped
+        return hasWorked || !groupTable.value.changed.isEmpty || poller.isWorkLeft || isStopped
     }
 
-    /// Turns one shard; false if there was nothing to do.
-    private func turn(_ shard: Int) -> Bool {
-        guard let engine = shards.value[shard] else { return false }
-        let hasWorked = turn(engine, shard)
-        if hasWorked { near.value.busy = shard }
-        if engine.value.isAwaited { shards.value.noteAwaited(shard) }
+    /// Turns one group; false if there was nothing to do.
+    private func turn(_ groupIndex: Int) -> Bool {
+        guard let engine = groupTable.value[groupIndex] else { return false }
+        let hasWorked = turn(engine, groupIndex)
+        if hasWorked { near.value.busy = groupIndex }
+        if engine.value.isAwaited { groupTable.value.noteAwaited(groupIndex) }
         return hasWorked
     }
 
-    private func turn(_ engine: ThreadBound<ShardEngine>.Place, _ shard: Int, looksForAnswers: Int = 0) -> Bool {
+    private func turn(_ engine: ThreadBound<GroupEngine>.Place, _ groupIndex: Int, looksForAnswers: Int = 0) -> Bool {
         near.value.isDelivering = true
-        delayMeter.watch(shard)
-        poller.progress.begin(shard: shard)
+        delayMeter.watch(groupIndex)
+        poller.progress.begin(groupIndex: groupIndex)
         let hasWorked = engine.value.turn(fabric, looksForAnswers: looksForAnswers, isLent: near.value.isLent)
-        poller.progress.endShard()
+        poller.progress.endGroup()
         near.value.isDelivering = false
         if hasWorked {
-            if shard == CatalogueShard.index { noteCatalogue() }
+            if groupIndex == CatalogueGroup.index { noteCatalogue() }
             if engine.value.wantsView, requestedView != view.number { requestView() }
         }
         return hasWorked
@@ -259,10 +259,10 @@ package final class PollerLoop {
         membership.requestView(in: view.number)
     }
 
-    /// Gives a few early turns to the shard that was busy last, where the next news is likely; false if there was
+    /// Gives a few early turns to the group that was busy last, where the next news is likely; false if there was
     /// nothing to do.
     private func turnNear() -> Bool {
-        guard shards.value.changed.isEmpty, let busy = near.value.busy, let engine = shards.value[busy] else {
+        guard groupTable.value.changed.isEmpty, let busy = near.value.busy, let engine = groupTable.value[busy] else {
             return false
         }
         var turnsLeft = turnsNearMax
@@ -271,26 +271,27 @@ package final class PollerLoop {
             if poller.isWorkLeft { break }
         }
         guard turnsLeft < turnsNearMax else { return false }
-        shards.value.noteChanged(busy)
+        groupTable.value.noteChanged(busy)
         return true
     }
 
-    /// Turns the shards into which other members push without a doorbell; false if there was nothing to do.
+    /// Turns the groups into which other members push without a doorbell; false if there was nothing to do.
     private func turnWatched() -> Bool {
         var hasWorked = false
-        for shardID in fabric.watchedDoorbells {
-            guard let shard = shards.value.shard(of: shardID), !shards.value.changed.contains(shard),
-                shards.value[shard]?.value.mayHaveNews == true, turn(shard)
+        for groupNumber in fabric.watchedDoorbells {
+            guard let groupIndex = groupTable.value.index(of: groupNumber),
+                !groupTable.value.changed.contains(groupIndex),
+                groupTable.value[groupIndex]?.value.mayHaveNews == true, turn(groupIndex)
             else { continue }
-            shards.value.noteChanged(shard)
+            groupTable.value.noteChanged(groupIndex)
             hasWorked = true
         }
         return hasWorked
     }
 
-    /// Returns true if other members have pushed news in a shard. If spinning is allowed, this polls only their counter
+    /// Returns true if other members have pushed news in a group. If spinning is allowed, this polls only their counter
     /// rows: a doorbell is written after its row, so polling both would wait for both.
-    private func hasNews(_ engine: ThreadBound<ShardEngine>.Place) -> Bool {
+    private func hasNews(_ engine: ThreadBound<GroupEngine>.Place) -> Bool {
         if engine.value.hasNews { return true }
         guard spinner.value.core != nil else { return false }
         for _ in 0..<looksAtOnce / looksBetweenWork where !poller.isWorkLeft {
@@ -300,7 +301,7 @@ package final class PollerLoop {
     }
 
     private func takeDoorbells() {
-        fabric.takeDoorbells { shardID in shards.value.noteDoorbell(shardID) }
+        fabric.takeDoorbells { groupNumber in groupTable.value.noteDoorbell(groupNumber) }
     }
 
     /// Runs the work queued by other threads.
@@ -317,8 +318,8 @@ package final class PollerLoop {
     }
 
     private func performCommands() {
-        for shard in work.value.shards { shards.value.noteChanged(shard) }
-        work.value.shards.removeAll(keepingCapacity: true)
+        for groupIndex in work.value.groupIndices { groupTable.value.noteChanged(groupIndex) }
+        work.value.groupIndices.removeAll(keepingCapacity: true)
         if !work.value.commands.isEmpty {
             // A command may turn the loop itself, which then takes more.
             var commands: [@Sendable (PollerLoop) -> Void] = []
@@ -338,19 +339,19 @@ package final class PollerLoop {
 
     // MARK: - For tasks of this thread
 
-    /// Notes that a shard has messages to send.
-    func mark(_ shard: Int) { shards.value.noteChanged(shard) }
+    /// Notes that a group has messages to send.
+    func mark(_ groupIndex: Int) { groupTable.value.noteChanged(groupIndex) }
 
-    /// Turns a shard for a task of this thread that is about to wait. If the answer comes soon, as it does where threads
+    /// Turns a group for a task of this thread that is about to wait. If the answer comes soon, as it does where threads
     /// own their cores, the task need not be suspended: suspending and resuming it would take longer.
     ///
-    /// Other tasks and shards are not delayed: the task stops as soon as the loop has other work.
+    /// Other tasks and groups are not delayed: the task stops as soon as the loop has other work.
     ///
     /// - Returns: False if other work comes first.
-    func turn(_ shard: Int, until reply: PendingReply) -> Bool {
-        guard mayBeginToHelp(shard), let engine = shards.value[shard] else { return false }
+    func turn(_ groupIndex: Int, until reply: PendingReply) -> Bool {
+        guard mayBeginToHelp(groupIndex), let engine = groupTable.value[groupIndex] else { return false }
         var turns = TurnsOfTask(
-            loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply),
+            loop: .passUnretained(self), groupIndex: groupIndex, engine: engine, awaited: .passUnretained(reply),
             hasWorked: engine.value.pushAhead(fabric))
         withExtendedLifetime(reply) { turns.run() }
         return true
@@ -359,8 +360,8 @@ package final class PollerLoop {
     /// Turns that a task makes. The code that they run is not the task's own, and must not see its task-local values.
     private struct TurnsOfTask {
         let loop: Unmanaged<PollerLoop>
-        let shard: Int
-        let engine: ThreadBound<ShardEngine>.Place
+        let groupIndex: Int
+        let engine: ThreadBound<GroupEngine>.Place
         /// The reply that the task waits for; nil for one turn.
         let awaited: Unmanaged<PendingReply>?
         /// True if a message was pushed ahead, or the one turn has found work.
@@ -375,43 +376,47 @@ package final class PollerLoop {
         private mutating func runHere() {
             loop._withUnsafeGuaranteedRef { loop in
                 if let awaited {
-                    awaited._withUnsafeGuaranteedRef { loop.turnUntilAnswered(shard, engine, $0, hasPushed: hasWorked) }
+                    awaited._withUnsafeGuaranteedRef {
+                        loop.turnUntilAnswered(groupIndex, engine, $0, hasPushed: hasWorked)
+                    }
                 } else {
-                    hasWorked = loop.turn(engine, shard)
+                    hasWorked = loop.turn(engine, groupIndex)
                 }
             }
         }
     }
 
     private func turnUntilAnswered(
-        _ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, _ reply: PendingReply, hasPushed: Bool
+        _ groupIndex: Int, _ engine: ThreadBound<GroupEngine>.Place, _ reply: PendingReply, hasPushed: Bool
     ) {
         near.value.helpsLeft -= 1
         let ownsCore = spinner.value.core != nil
-        _ = turn(engine, shard, looksForAnswers: ownsCore && hasPushed ? looksAtOnce : 0)
+        _ = turn(engine, groupIndex, looksForAnswers: ownsCore && hasPushed ? looksAtOnce : 0)
         var looksLeft = near.value.isLent ? looksWhileBorrowing : ownsCore ? looksPerHelp : 0
         while looksLeft > 0, !reply.isAnswered {
             looksLeft -= 1
             if hasNews(engine) {
-                _ = turn(engine, shard)
+                _ = turn(engine, groupIndex)
             } else {
                 // Other members write the doorbells too, so polling them as well as the counter rows would wait for
                 // both.
                 takeDoorbells()
-                guard mayHelp(shard), ownsCore || spinner.value.giveWay() else { break }
+                guard mayHelp(groupIndex), ownsCore || spinner.value.giveWay() else { break }
             }
         }
         // The loop does the work that these turns have left.
-        shards.value.noteChanged(shard)
+        groupTable.value.noteChanged(groupIndex)
     }
 
     /// Returns true if no earlier work of this thread has to come first.
-    private func mayBeginToHelp(_ shard: Int) -> Bool {
-        near.value.helpsLeft > 0 && !near.value.isDelivering && work.value.jobs.isEmpty && mayHelp(shard)
+    private func mayBeginToHelp(_ groupIndex: Int) -> Bool {
+        near.value.helpsLeft > 0 && !near.value.isDelivering && work.value.jobs.isEmpty && mayHelp(groupIndex)
     }
 
-    /// True if there is nothing to do for other shards and other tasks.
-    private func mayHelp(_ shard: Int) -> Bool { !poller.isWorkLeft && shards.value.changed.isEmpty(but: shard) }
+    /// True if there is nothing to do for other groups and other tasks.
+    private func mayHelp(_ groupIndex: Int) -> Bool {
+        !poller.isWorkLeft && groupTable.value.changed.isEmpty(but: groupIndex)
+    }
 
     /// Prepares for a task on another thread to run the loop while the poller's thread sleeps.
     func beginBorrowing() {
@@ -421,60 +426,60 @@ package final class PollerLoop {
         near.value.helpsLeft = 1
     }
 
-    /// Ends a task's use of the loop for a shard; `sayAsleep` announces that the poller's thread sleeps again. Returns
+    /// Ends a task's use of the loop for a group; `sayAsleep` announces that the poller's thread sleeps again. Returns
     /// false if that thread must be woken.
-    func endBorrowing(for shard: Int, sayingSo sayAsleep: () -> Void) -> Bool {
+    func endBorrowing(for groupIndex: Int, sayingSo sayAsleep: () -> Void) -> Bool {
         defer {
             near.value.isLent = false
             poller.progress.park()
         }
         sayAsleep()
-        return mayRest(shard)
+        return mayRest(groupIndex)
     }
 
-    private func mayRest(_ shard: Int) -> Bool {
+    private func mayRest(_ groupIndex: Int) -> Bool {
         for _ in 0..<turnsToRest {
             takeDoorbells()
-            guard let engine = shards.value[shard], work.value.jobs.isEmpty, mayHelp(shard) else { break }
-            shards.value.forgetChanged()
-            guard turnOfTask(engine, shard) else {
+            guard let engine = groupTable.value[groupIndex], work.value.jobs.isEmpty, mayHelp(groupIndex) else { break }
+            groupTable.value.forgetChanged()
+            guard turnOfTask(engine, groupIndex) else {
                 // A command that the turn has left woke no thread.
                 guard !poller.isWorkLeft else { break }
                 guard engine.value.isAwaited else { return true }
-                shards.value.noteAwaited(shard)
+                groupTable.value.noteAwaited(groupIndex)
                 let nextDeadline = min(engine.value.deadline ?? .max, delayMeter.deadline)
                 return nextDeadline >= sleepLimit
             }
         }
         // The last turn may have left work that only the thread may do.
-        shards.value.noteChanged(shard)
+        groupTable.value.noteChanged(groupIndex)
         return false
     }
 
     /// Runs one turn, if it may find work.
-    private func turnOfTask(_ engine: ThreadBound<ShardEngine>.Place, _ shard: Int) -> Bool {
-        // Hiding the task-local values takes as long as a short turn. A shard that is in no view has to look for
+    private func turnOfTask(_ engine: ThreadBound<GroupEngine>.Place, _ groupIndex: Int) -> Bool {
+        // Hiding the task-local values takes as long as a short turn. A group that is in no view has to look for
         // callers all the same.
         guard !engine.value.isActive || engine.value.mayHaveNews else { return false }
-        var turns = TurnsOfTask(loop: .passUnretained(self), shard: shard, engine: engine, awaited: nil)
+        var turns = TurnsOfTask(loop: .passUnretained(self), groupIndex: groupIndex, engine: engine, awaited: nil)
         turns.run()
         return turns.hasWorked
     }
 
     // MARK: - Commands, on the poller's thread
 
-    /// Adds a shard, which becomes active when every member hosts its group.
-    func add(_ engine: consuming ShardEngine, at shard: Int) {
+    /// Adds a group, which becomes active when every member hosts it.
+    func add(_ engine: consuming GroupEngine, at groupIndex: Int) {
         if let failure { engine.fail(failure) }
-        shards.value.add(ThreadBound(engine), at: shard)
-        enter(shard)
+        groupTable.value.add(ThreadBound(engine), at: groupIndex)
+        enter(groupIndex)
     }
 
-    /// Removes a shard that could not be registered.
-    package func remove(shard: Int, because error: LockstepError) {
-        guard let engine = shards.value[shard] else { return }
+    /// Removes a group that could not be registered.
+    package func remove(groupIndex: Int, because error: LockstepError) {
+        guard let engine = groupTable.value[groupIndex] else { return }
         engine.value.close(error)
-        shards.value.remove(shard)
+        groupTable.value.remove(groupIndex)
     }
 
     /// Runs `body` between two turns, with access to the memory of all members.
@@ -485,20 +490,22 @@ package final class PollerLoop {
 
     /// Runs a call that a member has sent to this member alone.
     package func serve(_ call: MemberCall) {
-        guard let engine = shards.value[call.group] else {
+        guard let engine = groupTable.value[call.group] else {
             return call.refuse("The member does not host \"\(call.group)\".")
         }
         engine.value.serve(call, in: view.number)
     }
 
-    /// Returns the replica of a shard; nil once the loop has ended, since a dedicated thread may be busy long after.
-    package func replica(shard: Int) -> (any Replica)? { isStopped ? nil : shards.value[shard]?.value.features.replica }
+    /// Returns the replica of a group; nil once the loop has ended, since a dedicated thread may be busy long after.
+    package func replica(groupIndex: Int) -> (any Replica)? {
+        isStopped ? nil : groupTable.value[groupIndex]?.value.features.replica
+    }
 
-    /// True if a shard delivers nothing more.
-    package func hasFailed(shard: Int) -> Bool { shards.value[shard]?.value.hasFailed ?? true }
+    /// True if a group delivers nothing more.
+    package func hasFailed(groupIndex: Int) -> Bool { groupTable.value[groupIndex]?.value.hasFailed ?? true }
 
-    /// True if the replica of a shard has still to be given its state.
-    func lacksState(shard: Int) -> Bool { shards.value[shard]?.value.backlog != nil }
+    /// True if the replica of a group has still to be given its state.
+    func lacksState(groupIndex: Int) -> Bool { groupTable.value[groupIndex]?.value.backlog != nil }
 
     /// Adds a caller that waits until a group has enough replicas.
     func add(_ waiter: ReplicaWaiter) {
@@ -550,18 +557,18 @@ package final class PollerLoop {
 
     /// Returns whether this node has the state of a group, and the error with which it refuses calls; nil if it hosts no such group.
     package func replicaState(of group: GroupID) -> (hasState: Bool, refusal: LockstepError?)? {
-        shards.value[group].map { ($0.value.hasState, $0.value.queue.refusal) }
+        groupTable.value[group].map { ($0.value.hasState, $0.value.queue.refusal) }
     }
 
-    /// Sets whether this member runs a shard's effects.
-    func setRunsEffects(_ runsEffects: Bool, shard: Int) {
-        shards.value[shard]?.value.setRunsEffects(runsEffects)
-        shards.value.noteAwaited(shard)
+    /// Sets whether this member runs a group's effects.
+    func setRunsEffects(_ runsEffects: Bool, groupIndex: Int) {
+        groupTable.value[groupIndex]?.value.setRunsEffects(runsEffects)
+        groupTable.value.noteAwaited(groupIndex)
     }
 
-    /// Returns a shard's status on this node, including its replica's.
-    func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64?, log: GroupLog?) -> GroupStatus? {
-        guard let engine = shards.value[shard],
+    /// Returns a group's status on this node, including its replica's.
+    func status(groupIndex: Int, _ replica: ReplicaStatus, stateHash: UInt64?, log: GroupLog?) -> GroupStatus? {
+        guard let engine = groupTable.value[groupIndex],
             let placement = catalogue.state.placement(of: engine.value.group, in: view)
         else { return nil }
         return GroupStatus(
@@ -570,7 +577,7 @@ package final class PollerLoop {
             poller: poller.index,
             missing: catalogue.state.missing(in: engine.value.group, of: view),
             placement: placement,
-            transfer: transfer(to: shard),
+            transfer: transfer(to: groupIndex),
             load: engine.value.durable?.load,
             level: engine.value.active?.value.part.level,
             updates: replica.figures.updates,
@@ -585,13 +592,13 @@ package final class PollerLoop {
         )
     }
 
-    /// Ends every shard. With `deliversTheRest`, first delivers the messages that can still be delivered.
+    /// Ends every group. With `deliversTheRest`, first delivers the messages that can still be delivered.
     package func fail(_ error: LockstepError, deliversTheRest: Bool = true) {
         guard failure == nil else { return }
         if deliversTheRest { deliverTheRest() }
         failure = error
         deferredView.reset()
-        for engine in shards.value.engines { engine?.value.fail(error) }
+        for engine in groupTable.value.engines { engine?.value.fail(error) }
         if isFirst { membership.endCalls(because: error) }
         endSpreading()
         answerReplicaWaiters()
@@ -601,20 +608,20 @@ package final class PollerLoop {
     private func deliverTheRest() {
         // The first turn delivers the stable messages; further turns deliver the messages that other members are about
         // to finish. The turns are few, because a sender may never stop.
-        shards.value.noteAllDoorbells()
-        for engine in shards.value.engines { engine?.value.features.buffer?.noteEnd() }
+        groupTable.value.noteAllDoorbells()
+        for engine in groupTable.value.engines { engine?.value.features.buffer?.noteEnd() }
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}
     }
 
-    /// Fails the sent, unanswered calls with an unknown outcome. The shards may continue later.
+    /// Fails the sent, unanswered calls with an unknown outcome. The groups may continue later.
     package func failInFlight(_ error: LockstepError) {
-        for engine in shards.value.engines { engine?.value.failInFlight(error) }
+        for engine in groupTable.value.engines { engine?.value.failInFlight(error) }
     }
 
     /// Ends the loop; calls that wait fail.
     package func stop(because error: LockstepError) {
         fail(error)
-        for engine in shards.value.engines { engine?.value.close(error) }
+        for engine in groupTable.value.engines { engine?.value.close(error) }
         bulk?.close()
         isStopped = true
     }
@@ -628,11 +635,11 @@ package final class PollerLoop {
         return least == .max ? nil : least
     }
 
-    /// Visits the shards that have waiters. It runs before each sleep, so it builds no list of them.
-    private func forEachAwaited(_ body: (ThreadBound<ShardEngine>.Place) -> Void) {
-        shards.value.forgetAnswered()
-        for shard in shards.value.awaited {
-            if let engine = shards.value[shard] { body(engine) }
+    /// Visits the groups that have waiters. It runs before each sleep, so it builds no list of them.
+    private func forEachAwaited(_ body: (ThreadBound<GroupEngine>.Place) -> Void) {
+        groupTable.value.forgetAnswered()
+        for groupIndex in groupTable.value.awaited {
+            if let engine = groupTable.value[groupIndex] { body(engine) }
         }
     }
 
@@ -648,7 +655,7 @@ package final class PollerLoop {
         }
     }
 
-    private func whyWaiting(_ engine: ThreadBound<ShardEngine>.Place) -> LockstepError {
+    private func whyWaiting(_ engine: ThreadBound<GroupEngine>.Place) -> LockstepError {
         let group = engine.value.group
         let missing = catalogue.state.missing(in: group, of: view)
         if let suspension = catalogue.state.suspension(of: group) { return LockstepError.suspended(group, suspension) }

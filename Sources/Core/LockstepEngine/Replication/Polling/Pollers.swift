@@ -27,7 +27,7 @@ package final class Pollers: Sendable {
     /// The pollers of the groups that this node hosts, or is about to host.
     private struct Placed {
         var groups: [GroupID: Poller] = [:]
-        var shards: [Int: Poller] = [:]
+        var indices: [Int: Poller] = [:]
     }
 
     /// Creates one poller for each channel of the region.
@@ -59,20 +59,20 @@ package final class Pollers: Sendable {
     // MARK: - The poller of a group
 
     /// Assigns a poller to a group that this node hosts.
-    func place(_ group: GroupID, shard: Int, on partition: Int) -> Poller {
+    func place(_ group: GroupID, groupIndex: Int, on partition: Int) -> Poller {
         let poller = all[partition % all.count]
         placed.withLock {
             $0.groups[group] = poller
-            $0.shards[shard] = poller
+            $0.indices[groupIndex] = poller
         }
         return poller
     }
 
     /// Forgets the poller of a deleted group.
-    package func forget(_ group: GroupID, shard: Int) {
+    package func forget(_ group: GroupID, groupIndex: Int) {
         placed.withLock {
             $0.groups[group] = nil
-            $0.shards[shard] = nil
+            $0.indices[groupIndex] = nil
         }
     }
 
@@ -85,7 +85,7 @@ package final class Pollers: Sendable {
         return placed.withLock { Array($0.groups.keys) }.contains { log?[$0] == nil } ? .memory : .nothing
     }
 
-    func poller(ofShard shard: Int) -> Poller { placed.withLock { $0.shards[shard] } ?? first }
+    func poller(ofGroupAt groupIndex: Int) -> Poller { placed.withLock { $0.indices[groupIndex] } ?? first }
 
     /// Returns the executor for tasks that prefer a poller's thread.
     package func executor(of poller: Poller) -> PollerTasks { tasks[poller.index] }
@@ -127,7 +127,7 @@ package final class Pollers: Sendable {
 // MARK: - Views
 
 extension Pollers {
-    /// Wedges the shards of a view on every poller; `then` receives the report for the membership.
+    /// Wedges the groups of a view on every poller; `then` receives the report for the membership.
     package func wedge(view: UInt64, then: @escaping @Sendable (WedgeReport) -> Void) {
         let wedge: @Sendable (PollerLoop) -> WedgedLoop? = { loop in
             guard loop.view.number == view else { return nil }

@@ -110,7 +110,7 @@ extension SendQueue {
 
     /// Adds a message of the view that ends to a carryover. A large update becomes parts, because the next view may have other replicas.
     func carry(_ payload: UnsafeRawBufferPointer, waiting: InFlight?, into carryover: inout Carryover) {
-        // A descriptor without its update is carried as it is, and fails the shard with `missingMessage` at its
+        // A descriptor without its update is carried as it is, and fails the group with `missingMessage` at its
         // delivery.
         guard let whole = try? takeBulk(payload), bulk?.injectedBug.withLock(\.self) != .carryDescriptor else {
             return carryover.append(payload, waiting: waiting)

@@ -3,7 +3,7 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// Takes a shard's messages from any task into this node's ring.
+/// Takes a group's messages from any task into this node's ring.
 ///
 /// A task claims space, writes into it without suspending, and commits. The poller gives rounds in the order of the
 /// commits. When the ring is full, or not open yet, tasks wait in the order in which they came; none of them spins.
@@ -34,7 +34,7 @@ package final class SendQueue: Sendable {
     /// False if leased queries run as ordered reads.
     private let trustsLease: Bool
     package let group: GroupID
-    let shard: Int
+    let groupIndex: Int
     package let poller: Poller
     /// The queue of this node's catalogue; nil in that queue itself.
     private let catalogue: SendQueue?
@@ -189,7 +189,7 @@ package final class SendQueue: Sendable {
     }
 
     package init(
-        group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
+        group: GroupID, groupIndex: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
         catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil,
         parts: PartBudget? = nil, bulk: BulkStore? = nil, trustsLease: Bool = true
     ) {
@@ -200,11 +200,11 @@ package final class SendQueue: Sendable {
         self.catalogue = catalogue
         self.clock = clock
         self.group = group
-        self.shard = shard
+        self.groupIndex = groupIndex
         self.poller = poller
         self.region = region
         // A message of the catalogue has the whole schema of an actor.
-        let limit = group == CatalogueShard.group ? Record.claimMax : Record.payloadMax
+        let limit = group == CatalogueGroup.group ? Record.claimMax : Record.payloadMax
         payloadMax = ringSize > 0 ? limit(ringSize) : 0
         state = Mutex(State())
     }
@@ -330,11 +330,11 @@ package final class SendQueue: Sendable {
     @inline(__always)
     private func handOver(_ reply: consuming PendingReply?, for caller: Caller, isFirst: Bool) -> PendingReply? {
         guard let reply = consume reply else {
-            if isFirst { poller.mark(shard) }
+            if isFirst { poller.mark(groupIndex) }
             return nil
         }
-        let hasTurned = caller.interest == .now && poller.turn(shard, until: reply)
-        if isFirst, !hasTurned { poller.mark(shard) }
+        let hasTurned = caller.interest == .now && poller.turn(groupIndex, until: reply)
+        if isFirst, !hasTurned { poller.mark(groupIndex) }
         return reply
     }
 
@@ -374,7 +374,7 @@ package final class SendQueue: Sendable {
         guard query.way != .ordered || sends else { return askThroughCatalogue(query) }
         noteNews()
         // A replica asks again from inside a turn, where it must not begin another.
-        if poller.isOnThread || !poller.turn(shard, until: query.reply) { poller.mark(shard) }
+        if poller.isOnThread || !poller.turn(groupIndex, until: query.reply) { poller.mark(groupIndex) }
     }
 
     /// Sends an ordered read through the catalogue, where every member sends, for a member that does not send in the
@@ -482,12 +482,12 @@ package final class SendQueue: Sendable {
     /// Tells the poller that there is work to take.
     package func mark() {
         noteNews()
-        poller.mark(shard)
+        poller.mark(groupIndex)
     }
 
     private func noteNews() { state.withLock { _ in isPollerTold.store(true, ordering: .relaxed) } }
 
-    /// Waits for the outcome of a sent call. On the poller's thread the task turns the shard first: see
+    /// Waits for the outcome of a sent call. On the poller's thread the task turns the group first: see
     /// ``PollerLoop/turn(_:until:)``.
     @inline(__always)
     package nonisolated(nonsending) func outcome<Value: Sendable>(
@@ -499,7 +499,7 @@ package final class SendQueue: Sendable {
 
     @inline(__always)
     func turnIfOnPoller(until reply: PendingReply) {
-        if !reply.isAnswered, poller.isOnThread { _ = poller.turn(shard, until: reply) }
+        if !reply.isAnswered, poller.isOnThread { _ = poller.turn(groupIndex, until: reply) }
     }
 
     /// Withdraws a claim's messages from `index` on; the earlier messages are sent.

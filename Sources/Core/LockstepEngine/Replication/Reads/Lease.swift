@@ -20,7 +20,7 @@ package final class Lease: Sendable {
         return true
     }
 
-    /// True if the lease lasts. A shard that is wedged must not rely on it.
+    /// True if the lease lasts. A group that is wedged must not rely on it.
     package var holds: Bool { now() < end.load(ordering: .acquiring) }
 
     /// True if the lease holds; if not, ``set(until:)`` reports a waiting poller when the lease begins again.

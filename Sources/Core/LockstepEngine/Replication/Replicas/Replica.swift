@@ -1,6 +1,6 @@
 import LockstepProtocol
 
-/// The receiver of a shard's delivered messages. It lives on the poller's thread.
+/// The receiver of a group's delivered messages. It lives on the poller's thread.
 ///
 /// ``ReplicaFeatures`` lists the further abilities that a replica may have.
 package protocol Replica: AnyObject {

@@ -9,7 +9,7 @@ package protocol ActorReplicaState: ReplicaState {
     /// The error that kept the replica from being rebuilt from a snapshot, if any.
     var restoringFailure: (any Error)? { get }
 
-    /// Returns the outcome of any member's call; `isOver` is true if the shard delivers nothing more.
+    /// Returns the outcome of any member's call; `isOver` is true if the group delivers nothing more.
     func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
 
     /// Captures the current state, and returns a closure that hashes it on any thread. Equal states have equal hashes.

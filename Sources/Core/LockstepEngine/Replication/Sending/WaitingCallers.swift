@@ -22,7 +22,7 @@ package enum InFlight {
         }
     }
 
-    /// Fails the callers of a shard that has ended.
+    /// Fails the callers of a group that has ended.
     func fail(because error: LockstepError) { fail(.unknown(after: error), queries: error) }
 
     /// Visits the unanswered callers, each with its deadline and the error that it gets then.

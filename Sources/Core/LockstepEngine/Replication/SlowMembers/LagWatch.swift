@@ -2,7 +2,7 @@
 struct LagWatch {
     /// A member behind the others.
     struct Lag {
-        /// The member's position in the shard.
+        /// The member's position in the group.
         let member: Int
         let positions: UInt64
         let nanoseconds: Int64

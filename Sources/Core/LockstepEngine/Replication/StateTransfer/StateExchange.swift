@@ -87,18 +87,18 @@ package final class StateExchange: Sendable {
     // MARK: - Asking
 
     /// Asks the sources in turn for a group's state, until one sends it or the view ends.
-    package func ask(_ sources: [ClusterView.Member], for group: GroupID, shard: Int, in view: UInt64) {
+    package func ask(_ sources: [ClusterView.Member], for group: GroupID, groupIndex: Int, in view: UInt64) {
         guard !sources.isEmpty else { return }
         state.withLock { state in
             guard !state.hasEnded else { return }
-            state.searches.begin(sources.map(\.incarnation), for: group, shard: shard, in: view)
+            state.searches.begin(sources.map(\.incarnation), for: group, groupIndex: groupIndex, in: view)
             for source in sources { state.sources[source.incarnation] = MeshNode(source) }
         }
-        askNext(shard)
+        askNext(groupIndex)
     }
 
-    private func askNext(_ shard: Int) {
-        switch state.withLock({ $0.searches.next(shard) }) {
+    private func askNext(_ groupIndex: Int) {
+        switch state.withLock({ $0.searches.next(groupIndex) }) {
         case .ask(let question):
             guard sharesMemory(question.source) != nil else {
                 if let node = state.withLock({ $0.sources[question.source] }) { mesh.connect(to: node) }
@@ -111,18 +111,18 @@ package final class StateExchange: Sendable {
                 to: question.source
             )
         case .isHopeless(let view, let reasons):
-            pollers.poller(ofShard: shard).run {
-                $0.giveUpState(shard, in: view, because: reasons.joined(separator: " "))
+            pollers.poller(ofGroupAt: groupIndex).run {
+                $0.giveUpState(groupIndex, in: view, because: reasons.joined(separator: " "))
             }
         case .isOver:
             break
         }
     }
 
-    /// Returns the progress of a shard's last search: the source, the start time, and the amount received.
-    package func progress(of shard: Int) -> StateProgress? {
+    /// Returns the progress of a group's last search: the source, the start time, and the amount received.
+    package func progress(of groupIndex: Int) -> StateProgress? {
         state.withLock { state -> StateProgress? in
-            guard let search = state.searches.progress(of: shard) else { return nil }
+            guard let search = state.searches.progress(of: groupIndex) else { return nil }
             let (bytes, fraction) = state.incoming[search.request]?.state.progress ?? (0, 0)
             return StateProgress(source: search.source, began: search.began, bytes: bytes, fraction: fraction)
         }
@@ -136,11 +136,13 @@ package final class StateExchange: Sendable {
         case .giveState(let group, let request, let view, let log):
             give(GroupID(group), log, in: view, to: Receiver(node: node, request: request))
         case .state(let request, let position, let updates, let executed, let slots):
-            guard let (shard, view, incoming) = accept(request, slots, descriptor) else {
+            guard let (groupIndex, view, incoming) = accept(request, slots, descriptor) else {
                 return mesh.send(.tookChunks(request: request, count: .max), to: node)
             }
             let snapshot = ReplicaSnapshot(updates: updates, executed: executed, state: .incoming(incoming))
-            pollers.poller(ofShard: shard).run { $0.putState(shard, position: position, in: view, snapshot) }
+            pollers.poller(ofGroupAt: groupIndex).run {
+                $0.putState(groupIndex, position: position, in: view, snapshot)
+            }
         case .chunk(let request, let chunk):
             guard let incoming = state.withLock({ $0.incoming[request]?.state }) else {
                 return mesh.send(.tookChunks(request: request, count: .max), to: node)
@@ -161,7 +163,7 @@ package final class StateExchange: Sendable {
 
     private func accept(
         _ request: UInt64, _ slots: StateChunk.Slots?, _ descriptor: Descriptor?
-    ) -> (shard: Int, view: UInt64, incoming: IncomingState)? {
+    ) -> (groupIndex: Int, view: UInt64, incoming: IncomingState)? {
         var block: SharedMemoryBlock?
         if let slots {
             // Memory that cannot be mapped is refused below.
@@ -175,12 +177,12 @@ package final class StateExchange: Sendable {
             }
         }
         return state.withLock { state in
-            guard !state.hasEnded, let (shard, view, source) = state.searches.accept(request) else { return nil }
+            guard !state.hasEnded, let (groupIndex, view, source) = state.searches.accept(request) else { return nil }
             let incoming = IncomingState(in: block, slots) { [weak self] progress in
                 self?.note(progress, of: request, from: source)
             }
             state.incoming[request] = (source, incoming)
-            return (shard, view, incoming)
+            return (groupIndex, view, incoming)
         }
     }
 
@@ -195,15 +197,15 @@ package final class StateExchange: Sendable {
     }
 
     private func refuse(_ request: UInt64, because reason: String?) {
-        let (shard, incoming) = state.withLock { state in
+        let (groupIndex, incoming) = state.withLock { state in
             (state.searches.refuse(request, because: reason), state.incoming[request]?.state)
         }
         // If the state had begun to arrive, the replica asks again once it notices the interruption.
         incoming?.end(because: .cannotBeGiven(reason ?? "The member that sent the state no longer has it."))
-        guard let shard else { return }
+        guard let groupIndex else { return }
         Task {
             await sleepUnlessCancelled(for: pause)
-            askNext(shard)
+            askNext(groupIndex)
         }
     }
 

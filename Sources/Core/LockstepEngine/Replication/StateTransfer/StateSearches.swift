@@ -41,13 +41,13 @@ struct StateSearches {
     }
 
     /// Begins a search for a replica's state in a view, superseding its earlier requests.
-    mutating func begin(_ sources: [UInt64], for group: GroupID, shard: Int, in view: UInt64) {
+    mutating func begin(_ sources: [UInt64], for group: GroupID, groupIndex: Int, in view: UInt64) {
         precondition(!sources.isEmpty, "a state transfer needs at least one source")
         var search = Search(group: group, sources: sources, view: view, began: now())
-        if let former = searches[shard], former.view == view, former.group == group {
+        if let former = searches[groupIndex], former.view == view, former.group == group {
             search.failures = former.failures
         }
-        searches[shard] = search
+        searches[groupIndex] = search
     }
 
     /// Ends the searches that no member has answered.
@@ -58,15 +58,15 @@ struct StateSearches {
         searches.values.filter { !$0.isAnswered && $0.request != 0 && $0.source == source }.map(\.request).sorted()
     }
 
-    /// Returns the next step of the search for a shard's state.
-    mutating func next(_ shard: Int) -> Step {
-        guard var search = searches[shard], !search.isAnswered else { return .isOver }
+    /// Returns the next step of the search for a group's state.
+    mutating func next(_ groupIndex: Int) -> Step {
+        guard var search = searches[groupIndex], !search.isAnswered else { return .isOver }
         for _ in search.sources {
             search.next += 1
             guard search.failures[search.source] == nil else { continue }
             lastRequest += 1
             search.request = lastRequest
-            searches[shard] = search
+            searches[groupIndex] = search
             return .ask(
                 Question(
                     request: lastRequest, source: search.source, group: search.group, view: search.view,
@@ -75,28 +75,28 @@ struct StateSearches {
         return .isHopeless(view: search.view, reasons: Set(search.failures.values).sorted())
     }
 
-    /// Accepts an incoming state and returns its shard, view and source; nil if it is no longer needed.
-    mutating func accept(_ request: UInt64) -> (shard: Int, view: UInt64, source: UInt64)? {
-        guard let (shard, search) = searches.first(where: { $1.request == request }), !search.isAnswered else {
+    /// Accepts an incoming state and returns its group, view and source; nil if it is no longer needed.
+    mutating func accept(_ request: UInt64) -> (groupIndex: Int, view: UInt64, source: UInt64)? {
+        guard let (groupIndex, search) = searches.first(where: { $1.request == request }), !search.isAnswered else {
             return nil
         }
-        searches[shard]?.isAnswered = true
-        return (shard, search.view, search.source)
+        searches[groupIndex]?.isAnswered = true
+        return (groupIndex, search.view, search.source)
     }
 
-    /// Records that the asked member lacks the state, or cannot send it for `reason`. Returns the shard whose search is
+    /// Records that the asked member lacks the state, or cannot send it for `reason`. Returns the group whose search is
     /// to go on; nil if the search has been answered, or is over.
     mutating func refuse(_ request: UInt64, because reason: String?) -> Int? {
-        guard let (shard, search) = searches.first(where: { $1.request == request }) else { return nil }
-        if let reason { searches[shard]?.failures[search.source] = reason }
+        guard let (groupIndex, search) = searches.first(where: { $1.request == request }) else { return nil }
+        if let reason { searches[groupIndex]?.failures[search.source] = reason }
         guard !search.isAnswered else { return nil }
         // Further replies to this request are ignored.
-        searches[shard]?.request = 0
-        return shard
+        searches[groupIndex]?.request = 0
+        return groupIndex
     }
 
-    /// Returns the latest request, the latest source and the start time of a shard's last search.
-    func progress(of shard: Int) -> (request: UInt64, source: UInt64, began: Int64)? {
-        searches[shard].map { ($0.request, $0.source, $0.began) }
+    /// Returns the latest request, the latest source and the start time of a group's last search.
+    func progress(of groupIndex: Int) -> (request: UInt64, source: UInt64, began: Int64)? {
+        searches[groupIndex].map { ($0.request, $0.source, $0.began) }
     }
 }

@@ -1,7 +1,7 @@
 import LockstepFabric
 
-/// The members of a shard in one view, and where each keeps its counter row and ring in its own region.
-package struct ShardLayout: Sendable {
+/// The members of a group in one view, and where each keeps its counter row and ring in its own region.
+package struct GroupLayout: Sendable {
     package struct Member: Sendable {
         package let peer: Peer
         /// The offset of its ``CounterRow``.
@@ -29,14 +29,14 @@ package struct ShardLayout: Sendable {
     package let senders: [Int]
 
     package init(view number: UInt64, members: [Member], me: Int) {
-        precondition(members.indices.contains(me), "a node must be a member of the shards that it runs")
+        precondition(members.indices.contains(me), "a node must be a member of the groups that it runs")
         tag = ViewTag(view: number)
         self.members = members
         self.me = me
         senders = members.indices.filter { !members[$0].ring.isEmpty }
     }
 
-    /// All members of the shard except this node.
+    /// All members of the group except this node.
     package var others: PeerSet {
         PeerSet(members.indices.filter { $0 != me }.map { members[$0].peer })
     }

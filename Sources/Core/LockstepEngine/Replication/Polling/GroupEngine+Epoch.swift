@@ -5,12 +5,12 @@ import LockstepProtocol
 import Logging
 import Synchronization
 
-// A shard from one view to the next.
-extension ShardEngine {
+// A group from one view to the next.
+extension GroupEngine {
     /// Begins to receive, and to deliver and send if this replica has the state.
     mutating func enter(_ part: GroupPart, in view: ClusterView, on fabric: any Fabric, isSuspended: Bool, rules: Rules)
     {
-        precondition(active == nil, "a shard must leave a view before it enters the next")
+        precondition(active == nil, "a group must leave a view before it enters the next")
         let mirrors = part.layout.members.map { fabric.mirror(of: $0.peer) }
         var core = OrderedMulticast(
             layout: part.layout, region: fabric.region, mirrors: mirrors, delivery: delivery,
@@ -58,7 +58,7 @@ extension ShardEngine {
         serveEarly()
     }
 
-    /// Resumes a suspended shard, because the view has enough replicas after all.
+    /// Resumes a suspended group, because the view has enough replicas after all.
     mutating func resume() {
         guard let active, active.value.isSuspended else { return }
         active.value.isSuspended = false
@@ -83,11 +83,11 @@ extension ShardEngine {
         refuseEarly(reason)
     }
 
-    /// Freezes the shard: from now on it sends and receives nothing. Returns how far it has received; nil if it is not
+    /// Freezes the group: from now on it sends and receives nothing. Returns how far it has received; nil if it is not
     /// active.
     ///
-    /// A shard that has failed here reports too: other members have delivered messages that it had received, and a
-    /// member that says nothing of a shard counts as one that has received nothing.
+    /// A group that has failed here reports too: other members have delivered messages that it had received, and a
+    /// member that says nothing of a group counts as one that has received nothing.
     mutating func wedge(_ fabric: any Fabric) -> ReceivedAtWedge? {
         guard let active else { return nil }
         active.value.mayChange = false
@@ -96,12 +96,12 @@ extension ShardEngine {
         let (position, canary) = active.value.core.wedge()
         active.value.push(to: fabric)
         return ReceivedAtWedge(
-            shard: active.value.part.shardID, members: PeerSet(active.value.part.members.map(\.peer)),
+            group: active.value.part.groupNumber, members: PeerSet(active.value.part.members.map(\.peer)),
             position: position,
             canary: canary)
     }
 
-    /// Reads the messages that the wedged shard has received and not delivered.
+    /// Reads the messages that the wedged group has received and not delivered.
     func forEachUndelivered(_ body: (OrderedMulticast.Message) -> Void) {
         // If a later view already uses the memory, this node is out, and nothing depends on its report.
         if let active, !hasFailed { try? active.value.core.forEachUndelivered(body) }
@@ -115,7 +115,7 @@ extension ShardEngine {
         } catch {
             fail(error)
         }
-        // Also for a shard that has failed: its peers' memory may be released with the view.
+        // Also for a group that has failed: its peers' memory may be released with the view.
         self.active = nil
         serveStateRequests()
     }
@@ -208,14 +208,14 @@ extension ShardEngine {
         features.awaitedState.enter(view, part.members, at: part.level)
     }
 
-    /// Stops a replica that cannot take the state that it was given. The shard still receives, so that the other
+    /// Stops a replica that cannot take the state that it was given. The group still receives, so that the other
     /// members need not wait for it.
     mutating func refuseState(because error: LockstepError) {
         backlog?.discard()
         endCalls(because: error)
     }
 
-    /// Executes the messages that followed the transferred state; the replica then takes part in the shard.
+    /// Executes the messages that followed the transferred state; the replica then takes part in the group.
     mutating func finishRestoring() {
         guard !hasFailed, let backlog else { return }
         backlog.replay(to: features)
@@ -227,7 +227,7 @@ extension ShardEngine {
     }
 }
 
-extension ShardEngine.Active {
+extension GroupEngine.Active {
     fileprivate mutating func end(
         at trim: Decision.Trim, _ features: ReplicaFeatures, _ queue: SendQueue, _ backlog: inout Backlog?
     ) throws(ProtocolError) {

@@ -11,7 +11,7 @@ struct Delivered: Hashable {
     let bytes: [UInt8]
 }
 
-/// One member of a shard, with the claims of its ring and its delivered messages.
+/// One member of a group, with the claims of its ring and its delivered messages.
 final class TestMember {
     let memory: SimulatedMemory
     let ring: Range<Int>
@@ -118,10 +118,10 @@ final class TestMember {
     var owesRelease: Bool { core.owesRelease }
 }
 
-/// The members of a shard that see each other's memory at once; a ring of 0 bytes makes one that does not send.
+/// The members of a group that see each other's memory at once; a ring of 0 bytes makes one that does not send.
 ///
 /// They take messages one by one, or in batches of so many at most.
-struct TestShard {
+struct TestMulticast {
     let members: [TestMember]
 
     init(
@@ -134,9 +134,9 @@ struct TestShard {
     }
 
     /// The first members in a later view that uses the same memory.
-    func next(view: UInt64, memberCount: Int) -> TestShard {
+    func next(view: UInt64, memberCount: Int) -> TestMulticast {
         let members = members.prefix(memberCount)
-        return TestShard(in: members.map(\.memory), rings: members.map(\.ring.count), view: view)
+        return TestMulticast(in: members.map(\.memory), rings: members.map(\.ring.count), view: view)
     }
 
     private init(
@@ -144,11 +144,11 @@ struct TestShard {
         nullWindow: UInt64 = 32, positionMax: UInt64 = OrderedMulticast.positionMax, batches: [Int?] = [nil]
     ) {
         let places = rings.enumerated().map { place, size in
-            ShardLayout.Member(peer: Peer(place), row: 0, ring: CounterRow.size..<CounterRow.size + size)
+            GroupLayout.Member(peer: Peer(place), row: 0, ring: CounterRow.size..<CounterRow.size + size)
         }
         members = rings.indices.map { place in
             let core = OrderedMulticast(
-                layout: ShardLayout(view: view, members: places, me: place), region: memories[place].region,
+                layout: GroupLayout(view: view, members: places, me: place), region: memories[place].region,
                 mirrors: memories.map(\.mirror), delivery: delivery, nullWindow: nullWindow,
                 positionMax: positionMax
             )

@@ -1,7 +1,7 @@
 import LockstepFabric
 
 // Calls that members send to this member alone.
-extension ShardEngine {
+extension GroupEngine {
     /// Runs a call between two updates, as soon as this replica is in the caller's view and has the state.
     ///
     /// - Parameter present: The node's view.

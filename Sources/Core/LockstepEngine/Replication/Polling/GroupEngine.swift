@@ -2,9 +2,9 @@ import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
-/// One shard on this node: messages go in through its queue, and come out at the replica. It lives on the poller's
+/// One group on this node: messages go in through its queue, and come out at the replica. It lives on the poller's
 /// thread.
-package struct ShardEngine: ~Copyable {
+package struct GroupEngine: ~Copyable {
     private let inPlace = InPlace()
     package let group: GroupID
     package let features: ReplicaFeatures
@@ -20,7 +20,7 @@ package struct ShardEngine: ~Copyable {
     /// True if nothing more is delivered.
     package private(set) var hasFailed = false
     var lags = LagWatch()
-    /// The view in which ``GroupSurvey`` has found the shard at rest; nil once the shard has had any work since.
+    /// The view in which ``GroupSurvey`` has found the group at rest; nil once the group has had any work since.
     package var restingView: UInt64?
     /// The time at which the replica's effects must next be driven, on the monotonic clock.
     private var effectsDue: Int64?
@@ -36,7 +36,7 @@ package struct ShardEngine: ~Copyable {
     package var early: [MemberCall] = []
     /// Requests for the state that came while the results of a canary were held back.
     var stateRequests: [StateRequest] = []
-    /// The number of the last placement question that this shard has answered.
+    /// The number of the last placement question that this group has answered.
     private var answered: UInt64 = 0
     var repair: RepairProgress
 
@@ -56,8 +56,8 @@ package struct ShardEngine: ~Copyable {
         var isSuspended: Bool
         /// True if a view could begin without any replica of this one: then nothing is delivered without a lease.
         let needsLease: Bool
-        /// The shard's doorbell: its ID, or `Doorbell.all` if the ID is too large.
-        var doorbell: Int { min(part.shardID, Doorbell.all) }
+        /// The group's doorbell: its number, or `Doorbell.all` if the number is too large.
+        var doorbell: Int { min(part.groupNumber, Doorbell.all) }
         var commits: [Commit] = []
         /// The largest number of callers that have waited at once for messages of this node.
         var mostWaiting = 0
@@ -94,7 +94,7 @@ package struct ShardEngine: ~Copyable {
 
     var isHeld: Bool { active?.value.isHeld ?? false }
 
-    /// True if a caller or a pending effect waits on this shard.
+    /// True if a caller or a pending effect waits on this group.
     var isAwaited: Bool { !hasFailed && (hasWaiters || effectsDue != nil) || queue.hasTakenCallers }
 
     /// Returns the largest number of callers that have waited at once since the last call.
@@ -104,14 +104,14 @@ package struct ShardEngine: ~Copyable {
         return active.value.mostWaiting
     }
 
-    /// Evaluates the placement; returns nil if the question was already answered or the shard has failed.
+    /// Evaluates the placement; returns nil if the question was already answered or the group has failed.
     mutating func evaluatePlacement(_ request: ReplicaPlacement.Context, as question: UInt64) -> PlacementPoll.Answer? {
         guard answered < question, !hasFailed else { return nil }
         answered = question
         return placement.answer(request)
     }
 
-    /// True if the shard delivers only while this node holds a lease.
+    /// True if the group delivers only while this node holds a lease.
     var needsLease: Bool { active?.value.needsLease ?? false }
 
     /// Sets whether this member runs the effects. The sender of the lowest rank does, so a new view may change that.
@@ -184,7 +184,7 @@ package struct ShardEngine: ~Copyable {
         }
     }
 
-    /// Ends the shard because of a protocol error found in its memory.
+    /// Ends the group because of a protocol error found in its memory.
     mutating func fail(_ error: ProtocolError) {
         if error == .leftOut, let view = active?.value.view.number {
             return fail(LockstepError(.replaced(view: view + 2)))
@@ -193,7 +193,7 @@ package struct ShardEngine: ~Copyable {
         fail(LockstepError(code, "The group \"\(group)\" has stopped. \(error)", cause: error))
     }
 
-    /// Ends the shard: calls in flight have an unknown outcome, and queued calls were not executed.
+    /// Ends the group: calls in flight have an unknown outcome, and queued calls were not executed.
     mutating func fail(_ error: LockstepError) {
         guard !hasFailed else { return }
         hasFailed = true
@@ -215,7 +215,7 @@ package struct ShardEngine: ~Copyable {
         refuseEarly(error)
     }
 
-    /// Ends the shard and the replica, including the replica's queued work.
+    /// Ends the group and the replica, including the replica's queued work.
     mutating func close(_ error: LockstepError) {
         fail(error)
         queue.abandon(because: error)
@@ -268,7 +268,7 @@ package struct ShardEngine: ~Copyable {
 
 // MARK: - A turn
 
-extension ShardEngine.Active {
+extension GroupEngine.Active {
     func hasNews(_ queue: SendQueue) -> Bool { isTurnDue || queue.hasNews || core.hasNews }
 
     mutating func turn(

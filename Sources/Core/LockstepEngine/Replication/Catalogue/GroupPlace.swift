@@ -1,12 +1,12 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// The location of a member's part of a shard in its region: two counter rows, and several places for its ring.
+/// The location of a member's part of a group in its region: two counter rows, and several places for its ring.
 ///
 /// A view leaves the memory of the one before it readable, because a slower member may still deliver from it. The
 /// counter row has a place for each parity of the view: when that is used again, every member has installed the view in
 /// between. The ring is in the place that ``RingPlaces`` gives.
-package struct ShardPlace: Codable, Sendable, Hashable {
+package struct GroupPlace: Codable, Sendable, Hashable {
     private let rows: Int
     private let rings: Int
     /// The size of one place for the ring; 0 for a member that does not send.
@@ -36,13 +36,13 @@ package struct ShardPlace: Codable, Sendable, Hashable {
     }
 
     /// The first allocations of every region.
-    package static let catalogue = ShardPlace(
+    package static let catalogue = GroupPlace(
         rows: SharedMemoryRegion.firstAllocation,
         rings: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size,
-        ringSize: CatalogueShard.ringSize
+        ringSize: CatalogueGroup.ringSize
     )
 
-    /// True if a member can keep its part of a shard there: a peer's offsets are checked before use.
+    /// True if a member can keep its part of a group there: a peer's offsets are checked before use.
     func isValid(in regionSize: Int) -> Bool {
         (ringSize == 0
             || ringSize.nonzeroBitCount == 1 && (Record.ringSizeMin...Record.ringSizeMax).contains(ringSize))
@@ -52,17 +52,17 @@ package struct ShardPlace: Codable, Sendable, Hashable {
             && (0...regionSize - ringCount * ringSize).contains(rings)
     }
 
-    /// Takes memory for a shard, on a NUMA node if one is given. The first two places for the ring are backed with memory.
+    /// Takes memory for a group, on a NUMA node if one is given. The first two places for the ring are backed with memory.
     ///
     /// - Parameter isReadInPlace: True if members read messages in the sender's memory, so that the ring needs more places.
     package static func allocate(
         in region: SharedMemoryRegion, ringSize: Int, isReadInPlace: Bool = false, near home: PollerHome = PollerHome()
-    ) throws(FabricError) -> ShardPlace {
+    ) throws(FabricError) -> GroupPlace {
         let rows = try region.allocate(2 * CounterRow.size, onNUMANode: home.numaNode)
         let ringCount = isReadInPlace ? RingPlaces.count : RingPlaces.copiedCount
         let rings =
             ringSize > 0
             ? try region.allocate(ringCount * ringSize, backing: 2 * ringSize, onNUMANode: home.numaNode) : rows
-        return ShardPlace(rows: rows, rings: rings, ringSize: ringSize, ringCount: ringCount)
+        return GroupPlace(rows: rows, rings: rings, ringSize: ringSize, ringCount: ringCount)
     }
 }

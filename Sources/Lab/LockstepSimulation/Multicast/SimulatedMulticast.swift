@@ -4,9 +4,9 @@ import LockstepProtocol
 
 /// One member of one group: its state on the poller, the steps that it takes in a turn, and the program that writes its
 /// messages.
-package final class SimulatedShard {
+package final class SimulatedMulticast {
     let group: SimulatedGroup
-    /// The member's index in the shard.
+    /// The member's index in the group.
     let member: Int
     /// Runs when the program has something for the poller.
     var onCommit: () -> Void = {}
@@ -41,7 +41,7 @@ package final class SimulatedShard {
         random: SharedRandom, rules: Rules
     ) {
         let scenario = group.scenario
-        let layout = ShardLayout(view: scenario.view, members: scenario.members, me: member)
+        let layout = GroupLayout(view: scenario.view, members: scenario.members, me: member)
         self.group = group
         self.member = member
         self.fabric = fabric
