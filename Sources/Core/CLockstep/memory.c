@@ -47,7 +47,7 @@ int lockstep_region_reserve(int descriptor, size_t offset, size_t size) {
     return result == 0 ? 0 : -errno;
 }
 
-int lockstep_mirror_map(int descriptor, size_t size, const void **base) {
+int lockstep_peer_region_map(int descriptor, size_t size, const void **base) {
     // Without these seals the owner could shrink the file and our reads would end in a bus error.
     int seals = fcntl(descriptor, F_GET_SEALS);
     if (seals < 0) return -errno;

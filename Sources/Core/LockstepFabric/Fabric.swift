@@ -1,4 +1,4 @@
-/// One-sided memory between nodes: my region, and a mirror of each peer's.
+/// One-sided memory between nodes: my region, and a ``PeerRegion`` for each peer's.
 ///
 /// A fabric promises this, and nothing more:
 /// - two pushes to one peer become visible there in order;
@@ -10,8 +10,8 @@ package protocol Fabric: AnyObject {
     /// My memory; I alone write it.
     var region: Region { get }
 
-    /// Returns the mirror of a peer's region, with the pushes that have arrived.
-    func mirror(of peer: Peer) -> Mirror
+    /// Returns a peer's region, with the pushes that have arrived.
+    func peerRegion(of peer: Peer) -> PeerRegion
 
     /// Makes a range of this node's region visible to peers, with its current values. Pushes on one partition stay in
     /// order.
@@ -46,7 +46,7 @@ package protocol Fabric: AnyObject {
     /// need a wake-up.
     var isWithinHost: Bool { get }
 
-    /// Returns true if the mirror of a peer is that peer's own memory.
+    /// Returns true if a peer's region is that peer's own memory.
     func sharesMemory(with peer: Peer) -> Bool
 }
 

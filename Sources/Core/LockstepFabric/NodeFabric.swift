@@ -3,13 +3,13 @@ import Synchronization
 
 /// A node's fabric: one region, and a link to each peer, of the kind that the peer's memory asks for.
 ///
-/// **On one host** a mirror is the peer's own memory, so a push copies nothing. A parking thread publishes `parked`,
+/// **On one host** a peer region is the peer's own memory, so a push copies nothing. A parking thread publishes `parked`,
 /// checks for work once more, then sleeps on one word of each peer. A pushing thread raises its counters, then reads
 /// `parked`, and only if a peer sleeps raises the peer's word and wakes it. Each side has a full fence between its
 /// write and its read, so that at least one of them sees the other. `docs/internals/models/park-wake` has a model of this that is
 /// checked exhaustively.
 ///
-/// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's mirror, and wakes the thread there if it
+/// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's copy, and wakes the thread there if it
 /// sleeps: after the data has arrived, it raises the same wake word as that process's own threads.
 package final class NodeFabric: Fabric {
     private let own: SharedMemoryRegion
@@ -80,7 +80,7 @@ package final class NodeFabric: Fabric {
         precondition(peer != me && memories[peer.index] == nil, "a place must be free before a peer takes it")
         memories[peer.index] = memory
         switch memory {
-        case let memory as SharedMemoryMirror:
+        case let memory as SharedPeerMemory:
             for channel in channels(to: memory) {
                 links.value.append(SharedMemoryLink(peer: peer, memory: memory, channel: channel, own: own))
             }
@@ -101,7 +101,7 @@ package final class NodeFabric: Fabric {
 
     /// Recomputes the words to sleep on and the doorbells to ring, after the links have changed.
     private func follow() {
-        let words = memories.compactMap { ($0 as? SharedMemoryMirror)?.mirror }
+        let words = memories.compactMap { ($0 as? SharedPeerMemory)?.peerRegion }
             .flatMap { SharedMemoryLink.wordsToWatch(in: $0, for: me, on: channel) }
         for place in rings.indices { rings[place].shares = [] }
         for link in links.value {
@@ -110,7 +110,7 @@ package final class NodeFabric: Fabric {
             if !rings[place].shares.contains(link.partitions) { rings[place].shares.append(link.partitions) }
         }
         updateWatched()
-        waitSet = WaitSet(words + [own.region.mirror.watchedWord(channel.ownWakeOffset)])
+        waitSet = WaitSet(words + [own.region.peerRegion.watchedWord(channel.ownWakeOffset)])
     }
 
     private func memory(of peer: Peer) -> any PeerMemory {
@@ -131,7 +131,9 @@ package final class NodeFabric: Fabric {
 
     package var region: Region { own.region }
 
-    package func mirror(of peer: Peer) -> Mirror { peer == me ? region.mirror : memory(of: peer).mirror }
+    package func peerRegion(of peer: Peer) -> PeerRegion {
+        peer == me ? region.peerRegion : memory(of: peer).peerRegion
+    }
 
     /// Returns whether a connected peer's process lives.
     package func life(of peer: Peer) -> Life { memory(of: peer).life(seenBy: me) }
@@ -206,7 +208,7 @@ package final class NodeFabric: Fabric {
 
     package var isWithinHost: Bool { remotes.value.isEmpty }
 
-    package func sharesMemory(with peer: Peer) -> Bool { memories[peer.index] is SharedMemoryMirror }
+    package func sharesMemory(with peer: Peer) -> Bool { memories[peer.index] is SharedPeerMemory }
 
     package func coresWantedByPeers(beside core: Int) -> [Int] {
         region.storeReleasing(UInt64(core + 1), at: channel.coreOffset)

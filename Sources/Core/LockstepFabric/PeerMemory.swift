@@ -1,7 +1,7 @@
 /// The local view of a connected peer's memory, and of the peer's liveness.
 package protocol PeerMemory: AnyObject, Sendable {
     /// The peer's region.
-    var mirror: Mirror { get }
+    var peerRegion: PeerRegion { get }
 
     /// The peer's number of pollers.
     var pollers: Int { get }
@@ -17,4 +17,4 @@ extension PeerMemory {
     }
 }
 
-extension SharedMemoryMirror: PeerMemory {}
+extension SharedPeerMemory: PeerMemory {}

@@ -4,7 +4,7 @@ import Synchronization
 /// Memory that this node alone writes and its peers read.
 ///
 /// A handle to memory that the fabric owns: it is valid as long as the fabric lives. Offsets are in bytes from the
-/// start of the region and mean the same in every ``Mirror`` of it.
+/// start of the region and mean the same in every ``PeerRegion`` of it.
 ///
 /// `@unchecked Sendable`: the memory is written by the poller of the group that an offset belongs to, and by tasks that
 /// have claimed a part of its ring.
@@ -71,7 +71,7 @@ package struct Region: @unchecked Sendable {
     }
 
     /// The region as its own owner reads it.
-    package var mirror: Mirror { Mirror(base: UnsafeRawPointer(base), size: size) }
+    package var peerRegion: PeerRegion { PeerRegion(base: UnsafeRawPointer(base), size: size) }
 
     /// A word on which others may sleep.
     func futexWord(_ offset: Int) -> FutexWord {

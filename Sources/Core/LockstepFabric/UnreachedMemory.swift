@@ -2,7 +2,7 @@ import Glibc
 
 /// The memory of a peer that could not be reached before its view ended. It holds only zeros.
 package final class UnreachedMemory: PeerMemory {
-    package let mirror: Mirror
+    package let peerRegion: PeerRegion
     package let pollers = 0
 
     /// - Parameter size: The size of the peer's region. It takes only address space.
@@ -13,10 +13,10 @@ package final class UnreachedMemory: PeerMemory {
                 "\(size) bytes cannot be mapped for a peer", errno, mend: "Raise this process's limit on address space."
             )
         }
-        mirror = Mirror(base: base, size: size)
+        peerRegion = PeerRegion(base: base, size: size)
     }
 
-    deinit { mirror.unmap() }
+    deinit { peerRegion.unmap() }
 
     package func life(seenBy peer: Peer) -> Life { .lost }
 }

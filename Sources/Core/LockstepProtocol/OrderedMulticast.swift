@@ -80,7 +80,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// The member's index in the group.
         let member: Int
         /// The member's counter row.
-        let row: Mirror
+        let row: PeerRegion
         /// The member's index among the senders, nil if it does not send.
         let place: Int?
         var sent: UInt64 = 0
@@ -177,12 +177,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// - Parameters:
-    ///   - mirrors: The members' mirrors, in member order; this node's own is its region.
+    ///   - peerRegions: The members' regions, in member order; this node's own is its region.
     ///   - copies: False if messages are read in the memory of their senders. A message can change while it is read then: if
     ///     this process is stopped, and left out of the view after the next.
     ///   - canary: The member that runs each message before the others. It needs the total order.
     package init(
-        layout: GroupLayout, region: Region, mirrors: [Mirror], delivery: DeliveryOrder = .total, copies: Bool = true,
+        layout: GroupLayout, region: Region, peerRegions: [PeerRegion], delivery: DeliveryOrder = .total,
+        copies: Bool = true,
         canary: Canary? = nil, rules: Rules = .all, nullWindow: UInt64 = 32,
         positionMax: UInt64 = OrderedMulticast.positionMax
     ) {
@@ -203,14 +204,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         sendingPlace = layout.senders.firstIndex(of: layout.me)
         others = layout.members.indices.filter { $0 != layout.me }.map { member in
             Other(
-                member: member, row: mirrors[member].part(at: layout.members[member].row, count: CounterRow.size),
+                member: member, row: peerRegions[member].part(at: layout.members[member].row, count: CounterRow.size),
                 place: layout.senders.firstIndex(of: member)
             )
         }
         writer = RingWriter(region: region, ring: layout.members[layout.me].ring, tag: tag)
         sources = layout.senders.map {
             Source(
-                member: $0, reader: RingReader(mirror: mirrors[$0], ring: layout.members[$0].ring, tag: tag))
+                member: $0, reader: RingReader(peerRegion: peerRegions[$0], ring: layout.members[$0].ring, tag: tag))
         }
         let ringSizeMin = layout.senders.map { layout.members[$0].ring.count }.min() ?? 0
         releasedBytesMax = ringSizeMin / 8

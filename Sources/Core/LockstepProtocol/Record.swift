@@ -83,12 +83,12 @@ struct RecordHeader {
     /// yet. Only such a round vouches for the second word: the two words of a later record may arrive in any order.
     @inline(__always)
     init?(
-        at place: Int, ring: Range<Int>, of mirror: Mirror, tag: ViewTag, below sent: UInt64
+        at place: Int, ring: Range<Int>, of peerRegion: PeerRegion, tag: ViewTag, below sent: UInt64
     ) throws(ProtocolError) {
         let offset = ring.lowerBound &+ place
-        let first = mirror.loadAcquiring(offset)
+        let first = peerRegion.loadAcquiring(offset)
         guard let round = Counter.unpack(first, tag), round < sent else { return nil }
-        let second = mirror.loadAcquiring(offset &+ 8)
+        let second = peerRegion.loadAcquiring(offset &+ 8)
         let length = Int(second & (1 << 30 - 1))
         guard let kind = Record.Kind(rawValue: second >> 60) else {
             throw .corruptRecord(offset: offset, word: second)

@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// A reader's place in a sender's ring.
 struct RingReader {
-    private let mirror: Mirror
+    private let peerRegion: PeerRegion
     private let ring: Range<Int>
     private let tag: ViewTag
     /// The place of the next header.
@@ -21,8 +21,8 @@ struct RingReader {
     /// The rounds below this one vouch for all padding that was stepped over.
     private(set) var paddedBelow: UInt64 = 0
 
-    init(mirror: Mirror, ring: Range<Int>, tag: ViewTag) {
-        self.mirror = mirror
+    init(peerRegion: PeerRegion, ring: Range<Int>, tag: ViewTag) {
+        self.peerRegion = peerRegion
         self.ring = ring
         self.tag = tag
     }
@@ -37,7 +37,7 @@ struct RingReader {
 
     private mutating func readHeader(below sent: UInt64) throws(ProtocolError) -> UInt64? {
         var paddings = 0
-        while let header = try RecordHeader(at: head, ring: ring, of: mirror, tag: tag, below: sent) {
+        while let header = try RecordHeader(at: head, ring: ring, of: peerRegion, tag: tag, below: sent) {
             guard header.kind == .padding else {
                 // A reader that took a record of an earlier lap could circle the ring for ever.
                 guard header.round >= round else {
@@ -69,7 +69,7 @@ struct RingReader {
     @inline(__always)
     mutating func take(upTo count: Int, _ body: (UnsafeRawBufferPointer) -> Void) -> Int {
         let taken = min(count, left)
-        mirror.forEachPiece(from: payload, count: taken, length: length, stride: stride, body)
+        peerRegion.forEachPiece(from: payload, count: taken, length: length, stride: stride, body)
         payload &+= taken &* stride
         round &+= UInt64(taken)
         left &-= taken
@@ -80,7 +80,7 @@ struct RingReader {
 
     /// The next message of the current record, without taking it; nil if none is left.
     var next: UnsafeRawBufferPointer? {
-        left > 0 ? mirror.bytes(Range(uncheckedBounds: (payload, payload &+ length))) : nil
+        left > 0 ? peerRegion.bytes(Range(uncheckedBounds: (payload, payload &+ length))) : nil
     }
 
     private mutating func step(_ count: Int) {

@@ -61,7 +61,7 @@ package struct FleetSheet: Sendable {
 
 /// A member's sheet, as its parent reads it.
 package struct FleetReading {
-    private let memory: SharedMemoryMirror
+    private let memory: SharedPeerMemory
     private var pausesRead: UInt64 = 0
 
     /// Maps the sheet of a running process.
@@ -70,34 +70,34 @@ package struct FleetReading {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw ProgramFailure("\(path) cannot be opened: \(String(cString: strerror(errno))).") }
         defer { close(file) }
-        memory = try SharedMemoryMirror(descriptor: file, size: FleetSheet.size)
+        memory = try SharedPeerMemory(descriptor: file, size: FleetSheet.size)
     }
 
     /// The last updates whose results the callers have.
     package func acknowledged(callers: Int) -> [UInt64] {
-        (0..<callers).map { memory.mirror.loadAcquiring(FleetSheet.acknowledged(by: $0)) }
+        (0..<callers).map { memory.peerRegion.loadAcquiring(FleetSheet.acknowledged(by: $0)) }
     }
 
     /// Returns the results of a caller's last updates, by number. The caller must have ended, possibly in the middle of
     /// writing another result.
     func lastResults(of caller: Int) -> [(sequence: UInt64, result: UInt64)] {
-        let last = memory.mirror.loadAcquiring(FleetSheet.acknowledged(by: caller))
+        let last = memory.peerRegion.loadAcquiring(FleetSheet.acknowledged(by: caller))
         return (last - min(last, UInt64(FleetAccount.resultsKept - 1))..<last).map { sequence in
-            (sequence + 1, memory.mirror.loadAcquiring(FleetSheet.result(of: sequence + 1, by: caller)))
+            (sequence + 1, memory.peerRegion.loadAcquiring(FleetSheet.result(of: sequence + 1, by: caller)))
         }
     }
 
     /// The number of queries with wrong answers.
-    var wrongAnswers: UInt64 { memory.mirror.loadAcquiring(FleetSheet.wrongAnswers) }
+    var wrongAnswers: UInt64 { memory.peerRegion.loadAcquiring(FleetSheet.wrongAnswers) }
 
     /// The longest of the pauses that were not read before and ended after a time: 0 if there is none.
     package mutating func longestPause(endingAfter time: Int64) -> UInt64 {
-        let ever = memory.mirror.loadAcquiring(FleetSheet.pauses)
+        let ever = memory.peerRegion.loadAcquiring(FleetSheet.pauses)
         defer { pausesRead = ever }
         return (pausesRead..<ever).reduce(0) { longest, number in
             let place = FleetSheet.pause(number)
-            let isAfter = memory.mirror.loadAcquiring(place) > UInt64(time)
-            return isAfter ? max(longest, memory.mirror.loadAcquiring(place + 8)) : longest
+            let isAfter = memory.peerRegion.loadAcquiring(place) > UInt64(time)
+            return isAfter ? max(longest, memory.peerRegion.loadAcquiring(place + 8)) : longest
         }
     }
 }

@@ -27,11 +27,11 @@ package final class SimulatedMemory {
     deinit { if owner == nil { base.deallocate() } }
 
     package var region: Region { Region(base: base, size: size) }
-    package var mirror: Mirror { Mirror(base: base, size: size) }
+    package var peerRegion: PeerRegion { PeerRegion(base: base, size: size) }
 
     /// Copies the contents of another memory.
     package func copy(_ other: SimulatedMemory) {
-        precondition(size == other.size, "a mirror must be as large as its region")
+        precondition(size == other.size, "a copy must be as large as its region")
         base.copyMemory(from: other.base, byteCount: size)
     }
 }

@@ -72,12 +72,12 @@ struct DoorbellTests {
 
     /// Takes doorbells up to the last one, or one that stands for it. Returns false if one arrived before its data.
     private static func takeAll(below last: UInt64, by taker: NodeFabric, at offset: Int) -> Bool {
-        let mirror = taker.mirror(of: Peer(1))
+        let peerRegion = taker.peerRegion(of: Peer(1))
         var highest = 0 as UInt64
         var isInOrder = true
         while highest < last {
             taker.takeDoorbells { doorbell in
-                let seen = mirror.loadAcquiring(offset)
+                let seen = peerRegion.loadAcquiring(offset)
                 if doorbell == Doorbell.all {
                     highest = max(highest, seen)
                 } else {
@@ -162,7 +162,7 @@ struct WaitSetTests {
         offsets = try (0..<3).map { _ in try memory.allocate(4) }
     }
 
-    private var set: WaitSet { WaitSet(offsets.map { memory.region.mirror.watchedWord($0) }) }
+    private var set: WaitSet { WaitSet(offsets.map { memory.region.peerRegion.watchedWord($0) }) }
 
     @Test("A wait set does not sleep on a word that has already changed", arguments: 0..<3)
     func changed(place: Int) {
@@ -170,7 +170,7 @@ struct WaitSetTests {
         set.expectWhatIsThere()
         memory.region.futexWord(offsets[place]).raise()
         set.wait(until: nil)
-        #expect(memory.region.mirror.watchedWord(offsets[place]).value == 1)
+        #expect(memory.region.peerRegion.watchedWord(offsets[place]).value == 1)
     }
 
     @Test("A wait set wakes when any of its words is raised", arguments: 0..<3)
@@ -178,7 +178,7 @@ struct WaitSetTests {
         let memory = memory
         let offset = offsets[place]
         let isAsleep = Flag()
-        let words = offsets.map { memory.region.mirror.watchedWord($0) }
+        let words = offsets.map { memory.region.peerRegion.watchedWord($0) }
         async let sleeping: Void = onThread {
             var set = WaitSet(words)
             while words[place].value == 0 {
@@ -197,7 +197,7 @@ struct WaitSetTests {
 
     @Test("A wait set wakes at its deadline when no word changes")
     func deadline() async {
-        let words = offsets.map { memory.region.mirror.watchedWord($0) }
+        let words = offsets.map { memory.region.peerRegion.watchedWord($0) }
         let deadline = lockstep_monotonic_ns() + 1_000_000
         await onThread {
             let set = WaitSet(words)

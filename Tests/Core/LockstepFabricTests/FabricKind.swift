@@ -50,7 +50,7 @@ enum FabricKind: CaseIterable, Sendable {
     func connect(_ first: SharedMemoryRegion, _ second: SharedMemoryRegion) throws -> [any PeerMemory] {
         switch self {
         case .sharedMemory:
-            try [first, second].map { try SharedMemoryMirror(descriptor: $0.descriptor, size: regionSize) }
+            try [first, second].map { try SharedPeerMemory(descriptor: $0.descriptor, size: regionSize) }
         case .copied:
             try CopiedMemory.pair(first, second)
         case .tcp:
@@ -67,14 +67,14 @@ enum FabricKind: CaseIterable, Sendable {
 
 /// A peer's memory, into which the peer's own thread copies the pushed bytes when it flushes.
 final class CopiedMemory: RemoteMemory {
-    private let memory: MirrorMemory
+    private let memory: RegionCopy
     private let owner: SharedMemoryRegion
     /// The copy in the other direction: the reading node's memory, as this memory's owner sees it.
     private let opposite = Mutex<CopiedMemory?>(nil)
     private let openChannels = Mutex<Set<FabricChannel>>([])
 
     private init(of owner: SharedMemoryRegion) throws {
-        memory = try MirrorMemory(size: regionSize)
+        memory = try RegionCopy(size: regionSize)
         self.owner = owner
     }
 
@@ -87,7 +87,7 @@ final class CopiedMemory: RemoteMemory {
         return both
     }
 
-    var mirror: Mirror { memory.mirror }
+    var peerRegion: PeerRegion { memory.peerRegion }
     var pollers: Int { owner.pollers }
 
     func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink {

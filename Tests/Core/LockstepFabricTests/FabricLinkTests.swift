@@ -18,21 +18,21 @@ struct FabricLinkTests {
         let later = next.fabric(1)
         for value in 1...2 as ClosedRange<UInt64> { next.raise(to: value, on: later, of: 1) }
         fabric.connect(Peer(1), next.memories[1])
-        #expect(fabric.mirror(of: Peer(1)).loadAcquiring(next.offset) == 2)
+        #expect(fabric.peerRegion(of: Peer(1)).loadAcquiring(next.offset) == 2)
         #expect(doorbells(of: fabric) == [0, 0])
     }
 
     @Test("Disconnecting a peer leaves the other links in place")
     func places() throws {
         let pairs = try (0..<3).map { try Pair(name: "places-\($0)") }
-        let mirrors = Dictionary(uniqueKeysWithValues: pairs.enumerated().map { (Peer($0 + 1), $1.memories[1]) })
-        let fabric = NodeFabric(own: pairs[0].regions[0], me: Peer(0), memories: mirrors)
+        let peerMemories = Dictionary(uniqueKeysWithValues: pairs.enumerated().map { (Peer($0 + 1), $1.memories[1]) })
+        let fabric = NodeFabric(own: pairs[0].regions[0], me: Peer(0), memories: peerMemories)
         for (index, pair) in pairs.enumerated() { pair.regions[1].region.store(UInt64(index), at: pair.offset) }
         _ = fabric.disconnect(Peer(2))
-        #expect(fabric.mirror(of: Peer(1)).loadAcquiring(pairs[0].offset) == 0)
-        #expect(fabric.mirror(of: Peer(3)).loadAcquiring(pairs[0].offset) == 2)
+        #expect(fabric.peerRegion(of: Peer(1)).loadAcquiring(pairs[0].offset) == 0)
+        #expect(fabric.peerRegion(of: Peer(3)).loadAcquiring(pairs[0].offset) == 2)
         fabric.connect(Peer(2), pairs[1].memories[1])
-        #expect(fabric.mirror(of: Peer(2)).loadAcquiring(pairs[0].offset) == 1)
+        #expect(fabric.peerRegion(of: Peer(2)).loadAcquiring(pairs[0].offset) == 1)
     }
 
     @Test("A link wakes only the thread of its own channel")

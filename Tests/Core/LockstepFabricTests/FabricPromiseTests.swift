@@ -28,8 +28,8 @@ struct FabricPromiseTests {
             var isInOrder = true
             var seen = 0 as UInt64
             while seen < last {
-                seen = fabric.mirror(of: Peer(0)).loadAcquiring(flag)
-                isInOrder = fabric.mirror(of: Peer(0)).loadAcquiring(pair.offset) >= seen && isInOrder
+                seen = fabric.peerRegion(of: Peer(0)).loadAcquiring(flag)
+                isInOrder = fabric.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) >= seen && isInOrder
             }
             answer(on: fabric, at: pair.offset)
             return isInOrder
@@ -62,11 +62,11 @@ struct FabricPromiseTests {
         }
         let areWhole = await onThread {
             let fabric = pair.fabric(1)
-            let mirror = fabric.mirror(of: Peer(0))
+            let peerRegion = fabric.peerRegion(of: Peer(0))
             var areWhole = true
-            while mirror.loadAcquiring(pair.offset) == 0 {
+            while peerRegion.loadAcquiring(pair.offset) == 0 {
                 for word in stride(from: range.lowerBound, to: range.upperBound, by: 8) {
-                    let value = mirror.loadAcquiring(word)
+                    let value = peerRegion.loadAcquiring(word)
                     areWhole = areWhole && value == pattern(value & 0xFF)
                 }
             }
@@ -87,30 +87,31 @@ struct FabricPromiseTests {
         first.push(pair.offset..<pair.offset + 8, to: toSecond)
         first.region.storeReleasing(2, at: pair.offset)
         raise(on: first, at: flag)
-        let mirror = second.mirror(of: Peer(0))
-        while mirror.loadAcquiring(flag) == 0 { second.takeDoorbells { _ in } }
-        #expect(mirror.loadAcquiring(pair.offset) == 1)
+        let peerRegion = second.peerRegion(of: Peer(0))
+        while peerRegion.loadAcquiring(flag) == 0 { second.takeDoorbells { _ in } }
+        #expect(peerRegion.loadAcquiring(pair.offset) == 1)
     }
 
     @Test(
-        "A disconnected peer can no longer write to its mirror", arguments: FabricKind.allCases.filter(\.carriesValues))
+        "A disconnected peer can no longer write to its peer region",
+        arguments: FabricKind.allCases.filter(\.carriesValues))
     func fencing(kind: FabricKind) throws {
         let pair = try Pair(name: "fence", kind)
         let first = pair.fabric(0)
         let second = pair.fabric(1)
-        let mirror = second.mirror(of: Peer(0))
+        let peerRegion = second.peerRegion(of: Peer(0))
         raise(on: first, at: pair.offset)
-        while mirror.loadAcquiring(pair.offset) == 0 { second.takeDoorbells { _ in } }
+        while peerRegion.loadAcquiring(pair.offset) == 0 { second.takeDoorbells { _ in } }
         _ = second.disconnect(Peer(0))
-        let before = mirror.loadAcquiring(pair.offset)
+        let before = peerRegion.loadAcquiring(pair.offset)
         for _ in 0..<100 { raise(on: first, at: pair.offset) }
         // If these pushes arrived at all, they would arrive before the answer on the other channel.
         let firstMember = pair.fabric(0, .membership)
         let secondMember = pair.fabric(1, .membership)
         let flag = try pair.regions[0].allocate(8)
         raise(on: firstMember, at: flag)
-        while mirror.loadAcquiring(flag) == 0 { secondMember.takeDoorbells { _ in } }
-        #expect(mirror.loadAcquiring(pair.offset) == before)
+        while peerRegion.loadAcquiring(flag) == 0 { secondMember.takeDoorbells { _ in } }
+        #expect(peerRegion.loadAcquiring(pair.offset) == before)
     }
 
     @Test("A flush delivers data without a doorbell", arguments: FabricKind.allCases)
@@ -122,7 +123,7 @@ struct FabricPromiseTests {
         first.push(pair.offset..<pair.offset + 8, to: toSecond)
         first.flush(toSecond)
         var doorbells: [Int] = []
-        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 {
+        while second.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) == 0 {
             second.takeDoorbells { doorbells.append($0) }
         }
         second.takeDoorbells { doorbells.append($0) }
@@ -143,7 +144,7 @@ struct FabricPromiseTests {
         for _ in 0..<2 * Doorbell.countMax { first.notify(toSecond, of: 2) { true } }
         first.notify(toSecond, of: 5) { true }
         raise(on: first, at: pair.offset)
-        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 { first.takeDoorbells { _ in } }
+        while second.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) == 0 { first.takeDoorbells { _ in } }
         #expect(taken(1, by: second).contains(Doorbell.all))
         first.notify(toSecond, of: 7) { true }
         while taken(1, by: second).last != 7 {}
@@ -170,7 +171,7 @@ struct FabricPromiseTests {
             }
         }
         await answering
-        #expect(pair.memories.allSatisfy { $0.mirror.loadAcquiring(pair.offset) == rounds.upperBound })
+        #expect(pair.memories.allSatisfy { $0.peerRegion.loadAcquiring(pair.offset) == rounds.upperBound })
     }
 
     @Test("A push during the last check ends the sleep", arguments: FabricKind.allCases)
@@ -179,7 +180,7 @@ struct FabricPromiseTests {
         let sleeper = pair.fabric(0)
         let pusher = pair.fabric(1)
         var hasPushed = false
-        while sleeper.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 0 {
+        while sleeper.peerRegion(of: Peer(1)).loadAcquiring(pair.offset) == 0 {
             sleeper.park(until: nil) {
                 if !hasPushed { pair.raise(to: 1, on: pusher, of: 1) }
                 hasPushed = true
@@ -208,8 +209,8 @@ private func answer(on fabric: NodeFabric, at offset: Int) {
 }
 
 private func awaitAnswer(on fabric: NodeFabric, at offset: Int) {
-    let mirror = fabric.mirror(of: Peer(1))
-    while mirror.loadAcquiring(offset) == 0 { fabric.park(until: nil) { mirror.loadAcquiring(offset) != 0 } }
+    let peerRegion = fabric.peerRegion(of: Peer(1))
+    while peerRegion.loadAcquiring(offset) == 0 { fabric.park(until: nil) { peerRegion.loadAcquiring(offset) != 0 } }
 }
 
 /// Returns the next doorbells, at least `count` of them.

@@ -27,16 +27,16 @@ struct LifeTests {
     @Test("The death of a node's thread wakes the membership thread of every peer")
     func death() async throws {
         let three = try (0..<3).map { try SharedMemoryRegion(name: "death-\($0)", size: regionSize) }
-        let mirror = try SharedMemoryMirror(descriptor: three[0].descriptor, size: regionSize)
+        let peerMemory = try SharedPeerMemory(descriptor: three[0].descriptor, size: regionSize)
         let mayEnd = Flag()
         let holder = Thread {
             guard lockstep_life_begin(three[0].life) == 0 else { return }
             while !mayEnd.isSet { sched_yield() }
         }
         holder.start()
-        while mirror.life(seenBy: Peer(1)) != .alive { sched_yield() }
-        async let first: Life = onThread { sleeps(three[1], me: Peer(1), until: mirror) }
-        async let second: Life = onThread { sleeps(three[2], me: Peer(2), until: mirror) }
+        while peerMemory.life(seenBy: Peer(1)) != .alive { sched_yield() }
+        async let first: Life = onThread { sleeps(three[1], me: Peer(1), until: peerMemory) }
+        async let second: Life = onThread { sleeps(three[2], me: Peer(2), until: peerMemory) }
         for region in three[1...] { await onThread { awaitParked(region) } }
         mayEnd.set()
         #expect(await [first, second] == [.died, .died])
@@ -67,7 +67,7 @@ struct LifeTests {
     @Test("A thread in uninterruptible sleep counts as starved")
     func heldUp() async throws {
         let pair = try Pair(name: "held-up")
-        let mirror = try #require(pair.memories[0] as? SharedMemoryMirror)
+        let peerMemory = try #require(pair.memories[0] as? SharedPeerMemory)
         let gate = FileManager.default.temporaryDirectory.appending(path: "lockstep-gate-\(UUID())").path
         try #require(mkfifo(gate, 0o600) == 0)
         defer { unlink(gate) }
@@ -84,7 +84,7 @@ struct LifeTests {
         }.start()
         await onThread {
             let fabric = pair.fabric(1, .membership)
-            let holder = { lockstep_life_holder(mirror.lifeWord(for: Peer(1))) }
+            let holder = { lockstep_life_holder(peerMemory.lifeWord(for: Peer(1))) }
             while lockstep_thread_state(holder()) != Int32(UInt8(ascii: "D")) { sched_yield() }
             #expect(fabric.isStarved(Peer(0)))
             let opened = open(gate, O_WRONLY)
@@ -131,9 +131,9 @@ private func awaitParked(_ region: SharedMemoryRegion) {
     while region.region.futexWord(FabricChannel.membership.parkedOffset).value == 0 { sched_yield() }
 }
 
-/// Sleeps without a deadline until the node behind a mirror does not live any more.
-private func sleeps(_ own: SharedMemoryRegion, me: Peer, until mirror: SharedMemoryMirror) -> Life {
-    let fabric = NodeFabric(own: own, me: me, memories: [Peer(0): mirror], channel: .membership)
+/// Sleeps without a deadline until the node behind a peer region does not live any more.
+private func sleeps(_ own: SharedMemoryRegion, me: Peer, until peerMemory: SharedPeerMemory) -> Life {
+    let fabric = NodeFabric(own: own, me: me, memories: [Peer(0): peerMemory], channel: .membership)
     while fabric.life(of: Peer(0)) == .alive {
         fabric.park(until: nil) { fabric.life(of: Peer(0)) != .alive }
     }

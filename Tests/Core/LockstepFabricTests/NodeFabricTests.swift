@@ -6,13 +6,13 @@ import Testing
 /// A lost wake-up shows as a test that never ends; the limit ends it.
 @Suite("The shared-memory fabric", .timeLimit(.minutes(2)))
 struct NodeFabricTests {
-    @Test("A node's own mirror is its region")
-    func ownMirror() throws {
+    @Test("A node's own peer region is the region that it writes")
+    func ownPeerRegion() throws {
         let pair = try Pair(name: "own")
         let fabric = pair.fabric(0)
         fabric.region.store(5, at: pair.offset)
-        #expect(fabric.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 5)
-        #expect(fabric.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 0)
+        #expect(fabric.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) == 5)
+        #expect(fabric.peerRegion(of: Peer(1)).loadAcquiring(pair.offset) == 0)
     }
 
     @Test("A doorbell wakes a parked peer")
@@ -82,7 +82,7 @@ struct NodeFabricTests {
     @Test("A poller does not spin while a peer fails to acknowledge its parking")
     func deafPeer() async throws {
         let region = try SharedMemoryRegion(name: "deaf", size: regionSize)
-        let memory = DeafMemory(try MirrorMemory(size: regionSize))
+        let memory = DeafMemory(try RegionCopy(size: regionSize))
         let looks = await onThread {
             let fabric = NodeFabric(own: region, me: Peer(0), memories: [Peer(1): memory])
             let end = lockstep_monotonic_ns() + 100_000_000
@@ -107,7 +107,7 @@ struct NodeFabricTests {
             pair.raise(to: 1, on: pusher, of: 1)
             return false
         }
-        #expect(sleeper.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 1)
+        #expect(sleeper.peerRegion(of: Peer(1)).loadAcquiring(pair.offset) == 1)
     }
 
     @Test("Two peers lose none of 20,000 wake-ups each way")
@@ -129,7 +129,7 @@ struct NodeFabricTests {
             }
         }
         await answering
-        #expect(pair.memories.allSatisfy { $0.mirror.loadAcquiring(pair.offset) == rounds.upperBound })
+        #expect(pair.memories.allSatisfy { $0.peerRegion.loadAcquiring(pair.offset) == rounds.upperBound })
     }
 
     @Test("The host's kernel supports the fabric")
@@ -151,11 +151,11 @@ struct PeerSetTests {
 
 /// The memory of a peer that never answers.
 private final class DeafMemory: RemoteMemory {
-    private let memory: MirrorMemory
+    private let memory: RegionCopy
 
-    init(_ memory: MirrorMemory) { self.memory = memory }
+    init(_ memory: RegionCopy) { self.memory = memory }
 
-    var mirror: Mirror { memory.mirror }
+    var peerRegion: PeerRegion { memory.peerRegion }
     var pollers: Int { 1 }
     var isOpen: Bool { true }
     func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink { Link() }

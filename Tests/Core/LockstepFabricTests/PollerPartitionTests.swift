@@ -33,7 +33,7 @@ struct PollerPartitionTests {
             }
             for (partition, offset) in offsets.enumerated() {
                 let fabric = fabrics[partition % counts.1]
-                while fabric.mirror(of: Peer(0)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
+                while fabric.peerRegion(of: Peer(0)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(0)]), on: partition)
                 fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition) { true }
@@ -57,7 +57,7 @@ struct PollerPartitionTests {
             let theirs = FabricChannel.poller(partition % counts.1)
             async let sleeping: Void = onThread {
                 let fabric = pair.fabric(1, theirs)
-                sleep(on: fabric, until: fabric.mirror(of: Peer(0)), at: offset)
+                sleep(on: fabric, until: fabric.peerRegion(of: Peer(0)), at: offset)
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(0)]), on: partition)
                 fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition) { true }
@@ -68,21 +68,23 @@ struct PollerPartitionTests {
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(1)]), on: partition)
                 fabric.notify(PeerSet([Peer(1)]), of: partition, on: partition) { true }
-                sleep(on: fabric, until: fabric.mirror(of: Peer(1)), at: offset)
+                sleep(on: fabric, until: fabric.peerRegion(of: Peer(1)), at: offset)
             }
             await sleeping
         }
     }
 
-    private func sleep(on fabric: NodeFabric, until mirror: Mirror, at offset: Int) {
-        while mirror.loadAcquiring(offset) == 0 { fabric.park(until: nil) { mirror.loadAcquiring(offset) != 0 } }
+    private func sleep(on fabric: NodeFabric, until peerRegion: PeerRegion, at offset: Int) {
+        while peerRegion.loadAcquiring(offset) == 0 {
+            fabric.park(until: nil) { peerRegion.loadAcquiring(offset) != 0 }
+        }
     }
 
     /// Looks at each word on the thread that has its partition, until all are there.
     private func awaitAll(_ offsets: [Int], on fabrics: [NodeFabric]) {
         for (partition, offset) in offsets.enumerated() {
             let fabric = fabrics[partition % fabrics.count]
-            while fabric.mirror(of: Peer(1)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
+            while fabric.peerRegion(of: Peer(1)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
         }
     }
 }

@@ -22,35 +22,35 @@ struct SharedMemoryRegionTests {
         #expect(errno == EPERM)
     }
 
-    @Test("A mirror shows the writes of the region's owner")
-    func mirrored() throws {
+    @Test("A peer region shows the writes of the region's owner")
+    func showsWrites() throws {
         let region = try SharedMemoryRegion(name: "mirrored", size: regionSize)
-        let peer = try SharedMemoryMirror(descriptor: region.descriptor, size: regionSize)
+        let peer = try SharedPeerMemory(descriptor: region.descriptor, size: regionSize)
         let offset = try region.allocate(64)
         let bytes: [UInt8] = [1, 2, 3]
         withExtendedLifetime((region, peer)) {
             region.region.storeReleasing(42, at: offset)
-            #expect(peer.mirror.loadAcquiring(offset) == 42)
+            #expect(peer.peerRegion.loadAcquiring(offset) == 42)
             bytes.withUnsafeBytes { region.region.write($0, at: offset + 8) }
-            #expect(peer.mirror.bytes(offset + 8..<offset + 11).elementsEqual(bytes))
+            #expect(peer.peerRegion.bytes(offset + 8..<offset + 11).elementsEqual(bytes))
         }
     }
 
-    @Test("A mirror stays readable after the region's owner is gone")
+    @Test("A peer region stays readable after the region's owner is gone")
     func outlivesItsOwner() throws {
         var region: SharedMemoryRegion? = try SharedMemoryRegion(name: "orphan", size: regionSize)
         let offset = try #require(try region?.allocate(8))
-        let mirror = try SharedMemoryMirror(descriptor: try #require(region?.descriptor), size: regionSize)
+        let peerMemory = try SharedPeerMemory(descriptor: try #require(region?.descriptor), size: regionSize)
         region?.region.store(7, at: offset)
         region = nil
-        withExtendedLifetime(mirror) { #expect(mirror.mirror.loadAcquiring(offset) == 7) }
+        withExtendedLifetime(peerMemory) { #expect(peerMemory.peerRegion.loadAcquiring(offset) == 7) }
     }
 
     @Test("A region cannot be mapped with a wrong size", arguments: [4096, regionSize - 1, regionSize * 2])
     func wrongSize(size: Int) throws {
         let region = try SharedMemoryRegion(name: "wrong-size", size: regionSize)
         #expect(throws: FabricError.self) {
-            try SharedMemoryMirror(descriptor: region.descriptor, size: size)
+            try SharedPeerMemory(descriptor: region.descriptor, size: size)
         }
     }
 
@@ -64,7 +64,7 @@ struct SharedMemoryRegionTests {
             close(descriptor)
         }
         let error = #expect(throws: FabricError.self) {
-            try SharedMemoryMirror(descriptor: descriptor, size: regionSize)
+            try SharedPeerMemory(descriptor: descriptor, size: regionSize)
         }
         #expect(error?.description == "A peer handed over memory that is not a region of Lockstep.")
     }
@@ -75,7 +75,7 @@ struct SharedMemoryRegionTests {
         defer { fclose(file) }
         #expect(ftruncate(fileno(file), regionSize) == 0)
         #expect(throws: FabricError.self) {
-            try SharedMemoryMirror(descriptor: fileno(file), size: regionSize)
+            try SharedPeerMemory(descriptor: fileno(file), size: regionSize)
         }
     }
 
@@ -84,7 +84,7 @@ struct SharedMemoryRegionTests {
         let region = try SharedMemoryRegion(name: "other-layout", size: regionSize)
         region.region.store(99, at: SharedMemoryLayout.versionOffset)
         let error = #expect(throws: FabricError.self) {
-            try SharedMemoryMirror(descriptor: region.descriptor, size: regionSize)
+            try SharedPeerMemory(descriptor: region.descriptor, size: regionSize)
         }
         let numbers = "layout 99, this node's has \(SharedMemoryLayout.version)"
         #expect(error?.description.contains(numbers) == true)
@@ -100,10 +100,10 @@ struct SharedMemoryRegionTests {
         let name = "leak-\(UInt64.random(in: 0 ... .max))"
         for _ in 0..<50 {
             let region = try SharedMemoryRegion(name: name, size: regionSize)
-            _ = try SharedMemoryMirror(descriptor: region.descriptor, size: regionSize)
-            _ = try? SharedMemoryMirror(descriptor: region.descriptor, size: regionSize * 2)
+            _ = try SharedPeerMemory(descriptor: region.descriptor, size: regionSize)
+            _ = try? SharedPeerMemory(descriptor: region.descriptor, size: regionSize * 2)
             region.region.store(0, at: SharedMemoryLayout.magicOffset)
-            _ = try? SharedMemoryMirror(descriptor: region.descriptor, size: regionSize)
+            _ = try? SharedPeerMemory(descriptor: region.descriptor, size: regionSize)
             _ = try? SharedMemoryRegion(name: name, size: 4096)
         }
         #expect(OwnProcess.descriptorCount(naming: name) == 0)
@@ -120,7 +120,7 @@ struct ArenaTests {
         for count in [1, 64, 65, 4096, 8] {
             let offset = try region.allocate(count)
             #expect(offset % 64 == 0 && offset >= end)
-            #expect(region.region.mirror.bytes(offset..<offset + count).allSatisfy { $0 == 0 })
+            #expect(region.region.peerRegion.bytes(offset..<offset + count).allSatisfy { $0 == 0 })
             Array(repeating: UInt8.max, count: count).withUnsafeBytes { region.region.write($0, at: offset) }
             end = offset + count
         }

@@ -45,7 +45,7 @@ struct TCPFabricTests {
         let client = try ClientBootstrap(group: group).connect(to: #require(server.localAddress)).wait()
         try client.writeAndFlush(ByteBuffer(repeating: 0xFF, count: 64)).wait()
         try client.closeFuture.wait()
-        #expect(memory.mirror.loadAcquiring(0) == 0)
+        #expect(memory.peerRegion.loadAcquiring(0) == 0)
         try server.close().wait()
     }
 
@@ -72,12 +72,12 @@ struct TCPFabricTests {
         }
         let isInOrder = await onThread {
             let fabric = pair.fabric(1)
-            let mirror = fabric.mirror(of: Peer(0))
+            let peerRegion = fabric.peerRegion(of: Peer(0))
             var isInOrder = true
             var seen = 0 as UInt64
             while seen < last {
-                seen = mirror.loadAcquiring(flag)
-                isInOrder = words.allSatisfy { mirror.loadAcquiring($0) >= seen } && isInOrder
+                seen = peerRegion.loadAcquiring(flag)
+                isInOrder = words.allSatisfy { peerRegion.loadAcquiring($0) >= seen } && isInOrder
             }
             pair.raise(to: 1, on: fabric, of: 1)
             return isInOrder
@@ -112,7 +112,7 @@ struct TCPFabricTests {
                     rest = rest.dropFirst(64 + round * 48)
                 }
                 // A hangup may cut the stream short, so every second round waits for the last word.
-                while round % 2 == 0, receiver.mirror.loadAcquiring(start + 1 << 15 - 8) == 0 { usleep(100) }
+                while round % 2 == 0, receiver.peerRegion.loadAcquiring(start + 1 << 15 - 8) == 0 { usleep(100) }
                 sender.close()
             }
             await onThread {
@@ -124,8 +124,8 @@ struct TCPFabricTests {
                 }
             }
             await pushing
-            let missing = Array(words).drop { receiver.mirror.loadAcquiring($0) == $0 }
-            let isPrefix = missing.allSatisfy { receiver.mirror.loadAcquiring($0) == 0 }
+            let missing = Array(words).drop { receiver.peerRegion.loadAcquiring($0) == $0 }
+            let isPrefix = missing.allSatisfy { receiver.peerRegion.loadAcquiring($0) == 0 }
             #expect(isPrefix && (missing.isEmpty || round % 2 == 1))
         }
     }

@@ -55,14 +55,14 @@ struct TCPFrameDamageTests {
             }
             let connection = try Connection(region)
             try connection.receive(bytes, random: &random)
-            let mirror = connection.memory.mirror
-            #expect(expected.indices.map { mirror.loadAcquiring(Self.start + $0 * 8) } == expected)
+            let peerRegion = connection.memory.peerRegion
+            #expect(expected.indices.map { peerRegion.loadAcquiring(Self.start + $0 * 8) } == expected)
             #expect(connection.memory.isOpen)
         }
     }
 
     @Test("Damaged frames may close the connection but never crash the node")
-    func writesNothingBesideTheMirrorWhateverItIs() throws {
+    func writesNothingBesideThePeerRegionWhateverItIs() throws {
         let region = try SharedMemoryRegion(name: "damage", size: regionSize)
         var ended = 0
         for seed in 0..<500 as Range<UInt64> {

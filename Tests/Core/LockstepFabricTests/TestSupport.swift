@@ -36,9 +36,9 @@ struct Pair: Sendable {
 
     /// Sleeps until the other's word has a value.
     func await(_ value: UInt64, on fabric: NodeFabric, of node: Int) {
-        let mirror = fabric.mirror(of: Peer(1 - node))
-        while mirror.loadAcquiring(offset) < value {
-            fabric.park(until: nil) { mirror.loadAcquiring(offset) >= value }
+        let peerRegion = fabric.peerRegion(of: Peer(1 - node))
+        while peerRegion.loadAcquiring(offset) < value {
+            fabric.park(until: nil) { peerRegion.loadAcquiring(offset) >= value }
         }
     }
 

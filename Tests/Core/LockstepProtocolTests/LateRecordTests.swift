@@ -105,7 +105,7 @@ struct LateRecordTests {
         }
         // Every member has read every message, yet the ring has no room.
         #expect(sender.delivered.count == count)
-        #expect(sender.memory.region.mirror.bytes(payload).elementsEqual(bytes))
+        #expect(sender.memory.region.peerRegion.bytes(payload).elementsEqual(bytes))
         sender.claims.commit(claim)
         try group.settle()
         #expect(group.members.allSatisfy { $0.delivered.last?.bytes == bytes })

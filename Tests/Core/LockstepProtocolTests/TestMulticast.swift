@@ -149,7 +149,7 @@ struct TestMulticast {
         members = rings.indices.map { place in
             let core = OrderedMulticast(
                 layout: GroupLayout(view: view, members: places, me: place), region: memories[place].region,
-                mirrors: memories.map(\.mirror), delivery: delivery, nullWindow: nullWindow,
+                peerRegions: memories.map(\.peerRegion), delivery: delivery, nullWindow: nullWindow,
                 positionMax: positionMax
             )
             return TestMember(

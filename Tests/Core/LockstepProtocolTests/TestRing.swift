@@ -20,11 +20,11 @@ final class TestRing {
         range = 64..<64 + size
         claims = RingClaims(ringSize: size)
         writer = RingWriter(region: memory.region, ring: range, tag: tag)
-        reader = RingReader(mirror: memory.mirror, ring: range, tag: tag)
+        reader = RingReader(peerRegion: memory.peerRegion, ring: range, tag: tag)
     }
 
     func reader(view: UInt64) -> RingReader {
-        RingReader(mirror: memory.mirror, ring: range, tag: ViewTag(view: view))
+        RingReader(peerRegion: memory.peerRegion, ring: range, tag: ViewTag(view: view))
     }
 
     var payloadMax: Int { Record.payloadMax(ring: range.count) }

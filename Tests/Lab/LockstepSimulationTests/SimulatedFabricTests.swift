@@ -119,7 +119,7 @@ struct SimulatedFabricTests {
     }
 
     private func word(_ offset: Int, of peer: Int, at fabric: SimulatedFabric) -> UInt64 {
-        fabric.mirror(of: Peer(peer)).loadAcquiring(offset)
+        fabric.peerRegion(of: Peer(peer)).loadAcquiring(offset)
     }
 
     private func takenDoorbells(at fabric: SimulatedFabric) -> [Int] {

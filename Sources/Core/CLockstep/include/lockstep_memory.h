@@ -13,7 +13,7 @@ int lockstep_region_create(const char *name, size_t size, int *descriptor, void 
 int lockstep_region_reserve(int descriptor, size_t offset, size_t size);
 
 // Maps a peer's region for reading. -EPERM: it is not sealed; -EINVAL: it is not of that size.
-int lockstep_mirror_map(int descriptor, size_t size, const void **base);
+int lockstep_peer_region_map(int descriptor, size_t size, const void **base);
 
 // Maps zeroed memory of this process alone, which takes room only where it is written.
 int lockstep_memory_map(size_t size, void **base);

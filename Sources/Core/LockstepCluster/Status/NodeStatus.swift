@@ -170,7 +170,7 @@ extension NodeStatus.Link {
     package init(_ memory: any PeerMemory) {
         self =
             switch memory {
-            case is SharedMemoryMirror: .sharedMemory
+            case is SharedPeerMemory: .sharedMemory
             case is VerbsMemory: .verbs
             default: .tcp
             }

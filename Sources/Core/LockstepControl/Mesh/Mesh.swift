@@ -91,7 +91,7 @@ struct MeshPlan: Sendable {
     var map = MeshPlan.map
 
     static let map: @Sendable (_ region: Descriptor, _ size: Int) throws -> any PeerMemory = {
-        try SharedMemoryMirror(descriptor: $0.number, size: $1)
+        try SharedPeerMemory(descriptor: $0.number, size: $1)
     }
 
     /// True if a node and this one share memory.

@@ -32,7 +32,7 @@ extension MeshLoop {
     // MARK: - Connecting
 
     private func offerRDMA(to node: MeshNode, on link: MeshConnection, packetBytesMax: UInt32) {
-        // The mirror of an earlier attempt returns to the pool, from which this attempt takes it.
+        // The peer region of an earlier attempt returns to the pool, from which this attempt takes it.
         link.memory = nil
         prepareRDMA(on: link) { device throws(FabricError) in
             .offer(try device.memory(of: node, packetBytesMax: packetBytesMax))
@@ -64,7 +64,7 @@ extension MeshLoop {
         }
     }
 
-    /// Runs a step on a thread of its own. Pinning a mirror or resolving a route can take a second, during which the mesh
+    /// Runs a step on a thread of its own. Pinning a peer region or resolving a route can take a second, during which the mesh
     /// must serve the other nodes.
     private func prepareRDMA(
         on link: MeshConnection, _ step: @escaping @Sendable (RDMADevice) throws(FabricError) -> RDMAPreparation

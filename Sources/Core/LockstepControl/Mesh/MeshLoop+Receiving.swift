@@ -79,14 +79,14 @@ extension MeshLoop {
         closeIfBroken(node.id)
         guard isWanted(link, from: node) else { return }
         do {
-            let mirror = try region.map { try plan.map($0, node.regionSize) }
-            if mirror == nil { try checkReach(of: node) }
+            let peerMemory = try region.map { try plan.map($0, node.regionSize) }
+            if peerMemory == nil { try checkReach(of: node) }
             if link.called == nil { introduce(on: link) }
             guard link.connection.socket != nil else { return }
             link.node = node
-            if let mirror {
+            if let peerMemory {
                 link.isWhole = true
-                plan.handler(.connected(node, mirror, because: "they are on one host"))
+                plan.handler(.connected(node, peerMemory, because: "they are on one host"))
             } else if link.called != nil {
                 chooseFabric(for: link, to: node)
             }

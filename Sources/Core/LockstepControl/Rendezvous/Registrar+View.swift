@@ -31,7 +31,7 @@ extension Registrar {
     /// Returns an objection to a region that cannot be mapped, which would end the join of all other nodes.
     private func objection(to region: Descriptor, of hello: RendezvousHello) -> (RejectCode, String)? {
         var base: UnsafeRawPointer?
-        let result = lockstep_mirror_map(region.number, hello.node.regionSize, &base)
+        let result = lockstep_peer_region_map(region.number, hello.node.regionSize, &base)
         guard result == 0 else {
             let reason = String(cString: strerror(-result))
             return (.malformed, "The memory of \"\(hello.node.name)\" cannot be mapped: \(reason).")

@@ -17,10 +17,10 @@ extension RemoteMemory {
     package func life(seenBy peer: Peer) -> Life { isOpen ? .alive : .lost }
 }
 
-/// One channel's link to a peer whose memory is not shared: pushes are copied into the peer's mirror of my region.
+/// One channel's link to a peer whose memory is not shared: pushes are copied into the peer's copy of my region.
 ///
 /// A link keeps the guarantees of ``Fabric`` for one peer. All calls come from the thread that owns the channel. The
-/// link chooses how incoming data reaches the mirror: by hardware, a thread, or ``poll()``. Data that arrives after a
+/// link chooses how incoming data reaches the peer region: by hardware, a thread, or ``poll()``. Data that arrives after a
 /// waking ``flush(waking:)`` must wake the channel's thread: ``FabricWaker/wake()`` does that from any thread, and
 /// costs little if the thread is awake.
 ///
@@ -42,7 +42,7 @@ package protocol RemoteLink: AnyObject {
     /// after this. Returns false if it must not sleep yet, because the peer has to be told first.
     func prepareToPark() -> Bool
 
-    /// Ends the link. When this returns, nothing that the peer pushes on it is put into the mirror any more.
+    /// Ends the link. When this returns, nothing that the peer pushes on it is put into the peer region any more.
     func close()
 
     /// The cores that must be free beside the channel's thread for data to arrive without delay. All links share them.

@@ -5,7 +5,7 @@ struct RemotePeer {
     let link: any RemoteLink
     let partitions: PartitionShare
     private let own: Region
-    private let mirror: Mirror
+    private let peerRegion: PeerRegion
     /// The location of this node's doorbells for the peer, in this node's region.
     private let doorbells: RemoteDoorbells
     /// The location of the peer's doorbells for this node, in the peer's region.
@@ -23,7 +23,7 @@ struct RemotePeer {
         self.peer = peer
         self.memory = memory
         self.own = own.region
-        mirror = memory.mirror
+        peerRegion = memory.peerRegion
         link = memory.open(channel, from: own)
         partitions = PartitionShare(of: channel, own.pollers, memory.pollers)
         doorbells = RemoteDoorbells(channel, for: peer)
@@ -62,7 +62,7 @@ struct RemotePeer {
     /// The next doorbell of the peer, ``Doorbell/all`` if some have been missed, nil if there is none.
     mutating func takeDoorbell() -> Int? {
         let next = taken + 1
-        let word = mirror.loadAcquiring(theirDoorbells.offset(next))
+        let word = peerRegion.loadAcquiring(theirDoorbells.offset(next))
         let count = Doorbell.count(word)
         guard count >= next else { return nil }
         taken = count

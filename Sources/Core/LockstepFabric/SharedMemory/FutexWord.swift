@@ -24,7 +24,7 @@ struct FutexWord: @unchecked Sendable {
     }
 }
 
-/// A word in a mirror, or in my own region, on which this node may sleep.
+/// A word in a peer region, or in my own region, on which this node may sleep.
 ///
 /// `@unchecked Sendable`: every access is atomic.
 struct WatchedWord: @unchecked Sendable {

@@ -44,7 +44,7 @@ extension SharedMemoryRegion {
     }
 }
 
-extension SharedMemoryMirror {
+extension SharedPeerMemory {
     /// Returns whether the owner lives, as seen by the node that has the place `peer` among the others.
     package func life(seenBy peer: Peer) -> Life {
         switch lockstep_life_state(lifeWord(for: peer)) {
@@ -59,7 +59,7 @@ extension SharedMemoryMirror {
     /// kernel holds it up, as it does while other threads of its process change their memory mappings. False where that
     /// cannot be known: in another container, or where `/proc` is hidden.
     func isStarved(seenBy peer: Peer) -> Bool {
-        let namespace = mirror.loadAcquiring(SharedMemoryLayout.namespaceOffset)
+        let namespace = peerRegion.loadAcquiring(SharedMemoryLayout.namespaceOffset)
         guard namespace != 0, namespace == lockstep_process_namespace() else { return false }
         let holder = lockstep_life_holder(lifeWord(for: peer))
         guard holder != 0 else { return false }
@@ -67,6 +67,6 @@ extension SharedMemoryMirror {
     }
 
     func lifeWord(for peer: Peer) -> UInt32 {
-        mirror.watchedWord(SharedMemoryLayout.lifeOffset(for: peer)).value
+        peerRegion.watchedWord(SharedMemoryLayout.lifeOffset(for: peer)).value
     }
 }

@@ -9,7 +9,7 @@ package final class SharedMemoryBlock: Sendable {
     package let descriptor: Int32?
     package let size: Int
     private let made: Region?
-    private let mirror: Mirror
+    private let peerRegion: PeerRegion
 
     /// Makes a block, which is zeroed.
     package init(name: String, size: Int) throws(FabricError) {
@@ -29,22 +29,22 @@ package final class SharedMemoryBlock: Sendable {
         self.size = size
         let region = Region(base: base, size: size)
         made = region
-        mirror = region.mirror
+        peerRegion = region.peerRegion
     }
 
     /// Maps a block that another process has made. Its descriptor may be closed afterwards.
     package init(mapping descriptor: Int32, size: Int) throws(FabricError) {
         var base: UnsafeRawPointer?
-        let result = lockstep_mirror_map(descriptor, size, &base)
+        let result = lockstep_peer_region_map(descriptor, size, &base)
         guard result == 0, let base else { throw SharedMemoryBlock.failure(size, result) }
         self.descriptor = nil
         self.size = size
         made = nil
-        mirror = Mirror(base: base, size: size)
+        peerRegion = PeerRegion(base: base, size: size)
     }
 
     deinit {
-        mirror.unmap()
+        peerRegion.unmap()
         if let descriptor { close(descriptor) }
     }
 
@@ -58,7 +58,7 @@ package final class SharedMemoryBlock: Sendable {
     package func withBytes<Value>(
         _ range: Range<Int>, _ body: (UnsafeRawBufferPointer) throws -> Value
     ) rethrows -> Value {
-        try body(mirror.bytes(range))
+        try body(peerRegion.bytes(range))
     }
 
     private static func failure(_ size: Int, _ result: Int32) -> FabricError {

@@ -47,7 +47,7 @@ package final class SharedMemoryRegion: Sendable {
     }
 
     deinit {
-        region.mirror.unmap()
+        region.peerRegion.unmap()
         close(descriptor)
         Self.backedBytesOfAll.subtract(backedBytes.load(ordering: .relaxed), ordering: .relaxed)
     }

@@ -17,15 +17,15 @@ struct VerbsConnection: Sendable {
     let sender: End
     let receiver: End
     /// Copies of the data of the sender's requests, one slot for each.
-    let slots: MirrorMemory
+    let slots: RegionCopy
     let slotsKey: UInt32
     private let slotsRegistration: VerbsHandle
     private let down = Fence()
 
-    /// - Parameter mirror: The memory that the peer may write.
+    /// - Parameter lease: The memory that the peer may write.
     init(
         _ channel: FabricChannel, on port: VerbsPort, limits: lockstep_verbs_port,
-        receivingIn mirror: VerbsMirrorPool.Lease
+        receivingIn lease: VerbsRegionPool.Lease
     ) throws(FabricError) {
         let settings = port.settings
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
@@ -53,11 +53,11 @@ struct VerbsConnection: Sendable {
         request.sends = 1
         request.receives = UInt32(Self.receives)
         let receiving = try VerbsHandle.queuePair(
-            &request, in: mirror.registration.domain, completions: received, retaining: mirror)
+            &request, in: lease.registration.domain, completions: received, retaining: lease)
         receiver = End(queuePair: receiving, completions: received, number: request.number, inlineBytes: 0)
 
         let slotsSize = max(settings.queueDepth * VerbsSender.slotBytes, SharedMemoryLayout.arenaOffset)
-        slots = try MirrorMemory(size: slotsSize)
+        slots = try RegionCopy(size: slotsSize)
         let registered = try VerbsHandle.memory(
             slots.region, of: slots, in: port.domain, isWritable: false
         )

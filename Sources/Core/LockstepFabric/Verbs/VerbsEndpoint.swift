@@ -20,10 +20,10 @@ package struct VerbsEndpoint: Sendable, Equatable {
     var partitionKey: UInt16
     /// True if packets from and to the port need a global route header.
     var needsGlobalHeader: Bool
-    /// The address of the peer's mirror of this node's region, and the key to write there.
-    var mirrorAddress: UInt64
-    var mirrorSize: UInt64
-    var mirrorKey: UInt32
+    /// The address of the peer's copy of this node's region, and the key to write there.
+    var peerRegionAddress: UInt64
+    var peerRegionSize: UInt64
+    var peerRegionKey: UInt32
     /// The number of the first packet on each connection.
     var firstPacket: UInt32
     /// The queue pairs of each channel, by its number.
@@ -32,8 +32,8 @@ package struct VerbsEndpoint: Sendable, Equatable {
 
     /// The bytes to send.
     package var bytes: [UInt8] {
-        var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), mirrorAddress, mirrorSize]
-        words += [UInt64(mirrorKey), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
+        var words = [Self.version, isEthernet ? 1 : 0, UInt64(lid), UInt64(mtu), peerRegionAddress, peerRegionSize]
+        words += [UInt64(peerRegionKey), UInt64(firstPacket), UInt64(packetBytes), UInt64(partitionKey)]
         words.append(needsGlobalHeader ? 1 : 0)
         words += (senders + receivers).map { UInt64($0) }
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
@@ -60,9 +60,9 @@ package struct VerbsEndpoint: Sendable, Equatable {
         isEthernet = words[1] == 1
         lid = UInt16(words[2])
         mtu = UInt32(words[3])
-        mirrorAddress = words[4]
-        mirrorSize = words[5]
-        mirrorKey = UInt32(words[6])
+        peerRegionAddress = words[4]
+        peerRegionSize = words[5]
+        peerRegionKey = UInt32(words[6])
         firstPacket = UInt32(words[7])
         packetBytes = UInt32(words[8])
         partitionKey = UInt16(words[9])
@@ -74,7 +74,8 @@ package struct VerbsEndpoint: Sendable, Equatable {
     }
 
     init(
-        of source: VerbsSource, _ settings: VerbsSettings, mirror: VerbsMirrorPool.Registration, packetBytesMax: UInt32,
+        of source: VerbsSource, _ settings: VerbsSettings, registration: VerbsRegionPool.Registration,
+        packetBytesMax: UInt32,
         connections: [VerbsConnection]
     ) {
         isEthernet = source.attributes.is_ethernet != 0
@@ -85,9 +86,9 @@ package struct VerbsEndpoint: Sendable, Equatable {
         partitionKey = source.choice.partition.key
         // The traffic class is a field of that header.
         needsGlobalHeader = isEthernet || source.attributes.needs_global_header != 0 || settings.trafficClass != nil
-        mirrorAddress = UInt64(UInt(bitPattern: mirror.memory.region.base))
-        mirrorSize = UInt64(mirror.memory.region.size)
-        mirrorKey = mirror.key
+        peerRegionAddress = UInt64(UInt(bitPattern: registration.memory.region.base))
+        peerRegionSize = UInt64(registration.memory.region.size)
+        peerRegionKey = registration.key
         firstPacket = .random(in: 0..<1 << 24)
         senders = connections.map(\.sender.number)
         receivers = connections.map(\.receiver.number)

@@ -26,7 +26,7 @@ final class VerbsLink: RemoteLink {
         connection = memory.connections[channel.number]
         sender = VerbsSender(connection, to: target, port.settings, counters: port.counters)
         mayReadLater = channel != .membership
-        wordOffset = VerbsMemory.wordOffset(of: channel, behind: memory.mirror.size)
+        wordOffset = VerbsMemory.wordOffset(of: channel, behind: memory.peerRegion.size)
         ownWordOffset = VerbsMemory.wordOffset(of: channel, behind: own.size)
     }
 
@@ -50,7 +50,7 @@ final class VerbsLink: RemoteLink {
 
     func poll() {
         if sender.hasBacklog { sender.post() }
-        let word = memory.memory.mirror.loadAcquiring(wordOffset)
+        let word = memory.memory.peerRegion.loadAcquiring(wordOffset)
         guard word != lastWord else { return }
         lastWord = word
         _ = takeWakes()

@@ -3,27 +3,27 @@ import Synchronization
 
 /// The memory of a peer, into which only its own queue pairs write.
 package final class VerbsMemory: RemoteMemory {
-    package let mirror: Mirror
+    package let peerRegion: PeerRegion
     package let pollers: Int
     /// The data that the peer needs for connecting.
     package let endpoint: VerbsEndpoint
     let port: VerbsPort
     let source: VerbsSource
-    /// The mirror and, behind it, a word for each channel in which the peer says whether it parks, and room for probes.
-    let memory: MirrorMemory
+    /// The peer region and, behind it, a word for each channel in which the peer says whether it parks, and room for probes.
+    let memory: RegionCopy
     let connections: [VerbsConnection]
     private let agreement = Mutex<(target: VerbsTarget, packetSize: VerbsPacketSize)?>(nil)
     private let isClosed = Atomic<Bool>(false)
 
     /// The words of the channels, each in a cache line of its own.
     private static let wordsSize = FabricChannel.all(pollers: PollerPartition.count).count * 64
-    /// The bytes after the mirror.
+    /// The bytes after the peer region.
     private static let tailSize = wordsSize + VerbsProbe.byteCount
 
-    /// Returns the offset of a channel's word, after a mirror of `size` bytes.
+    /// Returns the offset of a channel's word, after a peer region of `size` bytes.
     static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }
 
-    /// Creates the mirror and the queue pairs for a peer. The call blocks while the mirror is registered or zeroed.
+    /// Creates the peer region and the queue pairs for a peer. The call blocks while the peer region is registered or zeroed.
     ///
     /// - Parameters:
     ///   - size: The size of the peer's region, and of this node's.
@@ -33,16 +33,16 @@ package final class VerbsMemory: RemoteMemory {
         self.port = port
         self.pollers = pollers
         source = try VerbsSource(port.choice.renewed(with: port.settings), on: port.device)
-        let lease = try port.mirrors.lease(size: size + Self.tailSize)
+        let lease = try port.pool.lease(size: size + Self.tailSize)
         memory = lease.registration.memory
-        mirror = Mirror(base: UnsafeRawPointer(memory.region.base), size: size)
+        peerRegion = PeerRegion(base: UnsafeRawPointer(memory.region.base), size: size)
         var connections: [VerbsConnection] = []
         for channel in FabricChannel.all(pollers: max(pollers, port.own.pollers)) {
             connections.append(try VerbsConnection(channel, on: port, limits: source.attributes, receivingIn: lease))
         }
         self.connections = connections
         endpoint = VerbsEndpoint(
-            of: source, port.settings, mirror: lease.registration, packetBytesMax: packetBytesMax,
+            of: source, port.settings, registration: lease.registration, packetBytesMax: packetBytesMax,
             connections: connections)
         port.monitor.watch(self)
     }
@@ -72,10 +72,10 @@ package final class VerbsMemory: RemoteMemory {
             throw FabricError(
                 "RDMA cannot connect a node with RoCE to a node with InfiniBand. Use the fabric `.tcp()`.")
         }
-        guard peer.mirrorSize == UInt64(port.own.region.size + Self.tailSize) else {
+        guard peer.peerRegionSize == UInt64(port.own.region.size + Self.tailSize) else {
             throw FabricError(
                 """
-                A peer has room for a region of \(Int(clamping: peer.mirrorSize) - Self.tailSize) bytes, and this node's has \
+                A peer has room for a region of \(Int(clamping: peer.peerRegionSize) - Self.tailSize) bytes, and this node's has \
                 \(port.own.region.size). Give all nodes the same `regionBytes`.
                 """,
                 isConfiguration: true
@@ -97,7 +97,7 @@ package final class VerbsMemory: RemoteMemory {
         for (channel, connection) in zip(channels(from: port.own), connections) {
             try connection.connect(channel, from: source.choice, to: peer, by: path, firstPacket: own.firstPacket)
         }
-        let target = VerbsTarget(address: peer.mirrorAddress, key: peer.mirrorKey)
+        let target = VerbsTarget(address: peer.peerRegionAddress, key: peer.peerRegionKey)
         let packetSize = VerbsPacketSize(bytes: path.mtu, portBytes: min(own.mtu, peer.mtu))
         agreement.withLock { $0 = (target, packetSize) }
     }
@@ -137,7 +137,7 @@ package final class VerbsMemory: RemoteMemory {
     deinit { fence() }
 }
 
-/// The location of a peer's mirror of this node's region.
+/// The location of a peer's copy of this node's region.
 struct VerbsTarget: Sendable {
     let address: UInt64
     let key: UInt32

@@ -3,9 +3,9 @@ import Glibc
 import Synchronization
 
 /// Reads the asynchronous events of a device, and fences the connections that an event has made useless, so that their
-/// nodes reconnect without waiting for the device's timeout. It also frees mirrors that stay unused.
+/// nodes reconnect without waiting for the device's timeout. It also frees peer regions that stay unused.
 package final class VerbsMonitor: Sendable {
-    /// The least time for which an unused mirror stays registered: enough for a peer to restart.
+    /// The least time for which an unused peer region stays registered: enough for a peer to restart.
     private static let spareMilliseconds: Int32 = 30_000
 
     private struct Watched {
@@ -15,13 +15,13 @@ package final class VerbsMonitor: Sendable {
     private let choice: RDMAChoice
     private let device: VerbsHandle
     private let descriptor: Int32
-    private let mirrors: VerbsMirrorPool
+    private let pool: VerbsRegionPool
     private let waker: VerbsWaker
     private let watched = Mutex<[Watched]>([])
     private let isFailed = Atomic(false)
 
     init(
-        _ choice: RDMAChoice, on device: VerbsHandle, _ mirrors: VerbsMirrorPool, endingWith waker: VerbsWaker
+        _ choice: RDMAChoice, on device: VerbsHandle, _ pool: VerbsRegionPool, endingWith waker: VerbsWaker
     ) throws(FabricError) {
         let descriptor = lockstep_verbs_events(device.pointer)
         guard descriptor >= 0 else {
@@ -31,7 +31,7 @@ package final class VerbsMonitor: Sendable {
         self.choice = choice
         self.device = device
         self.descriptor = descriptor
-        self.mirrors = mirrors
+        self.pool = pool
         self.waker = waker
     }
 
@@ -63,7 +63,7 @@ package final class VerbsMonitor: Sendable {
                 if handle(event) { report(String(cString: event.text)) }
             }
             if waits[0].revents & ~Int16(POLLIN) != 0 { noteDeviceFailure() }
-            mirrors.releaseSpares(returnedBefore: lockstep_monotonic_ns() - Int64(Self.spareMilliseconds) * 1_000_000)
+            pool.releaseSpares(returnedBefore: lockstep_monotonic_ns() - Int64(Self.spareMilliseconds) * 1_000_000)
         }
     }
 

@@ -3,7 +3,7 @@ import CLockstep
 /// An opened port of an RDMA device, with the memory that this node pushes from.
 ///
 /// Queue pairs that send are in one protection domain, with the node's own region, which is thus registered once. Queue
-/// pairs that receive are in a separate domain for each peer, with its mirror and nothing else, so only that peer can
+/// pairs that receive are in a separate domain for each peer, with its peer region and nothing else, so only that peer can
 /// write it.
 package final class VerbsPort: Sendable {
     package let choice: RDMAChoice
@@ -16,7 +16,7 @@ package final class VerbsPort: Sendable {
     private let ownMemory: VerbsHandle
     package let waker: VerbsWaker
     package let monitor: VerbsMonitor
-    let mirrors: VerbsMirrorPool
+    let pool: VerbsRegionPool
     let counters = VerbsCounters()
 
     /// The requests of this node to the device so far.
@@ -32,13 +32,13 @@ package final class VerbsPort: Sendable {
         device = try VerbsHandle.device(choice.port.device)
         // A port that cannot be queried is refused before any memory is locked.
         _ = try VerbsSource(choice, on: device)
-        mirrors = try VerbsMirrorPool(on: device, beside: own.region.size, lockedBytesMax: settings.lockedBytesMax)
+        pool = try VerbsRegionPool(on: device, beside: own.region.size, lockedBytesMax: settings.lockedBytesMax)
         domain = try VerbsHandle.domain(on: device)
         let registered = try VerbsHandle.memory(own.region, of: own, in: domain, isWritable: false)
         ownMemory = registered.handle
         ownKey = registered.keys.local
         waker = try VerbsWaker(device, own: own)
-        monitor = try VerbsMonitor(choice, on: device, mirrors, endingWith: waker)
+        monitor = try VerbsMonitor(choice, on: device, pool, endingWith: waker)
     }
 
     deinit { waker.end() }

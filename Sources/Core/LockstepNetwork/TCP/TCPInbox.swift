@@ -2,7 +2,7 @@ import LockstepFabric
 import NIOCore
 import Synchronization
 
-/// Stores the frames of one connection in the mirror, in order.
+/// Stores the frames of one connection in the peer region, in order.
 ///
 /// The connection's thread reads the socket. It may lend the socket to the poller, which then receives without a second thread.
 final class TCPInbox: Sendable {
@@ -25,10 +25,10 @@ final class TCPInbox: Sendable {
     /// True while there is a lender. The poller looks at it in each turn, without the lock.
     private let hasLender = Atomic(false)
 
-    /// - Parameter region: The memory behind the mirror.
+    /// - Parameter region: The memory behind the peer region.
     init(_ region: Region) { self.region = region }
 
-    /// Fences the inbox: after this returns, the mirror is not changed any more.
+    /// Fences the inbox: after this returns, the peer region is not changed any more.
     func fence() { state.withLock { $0.isFenced = true } }
 
     /// Stores bytes that the connection's thread has read. Returns whether a frame asks to wake the reader, or nil if no correct

@@ -8,11 +8,11 @@ import Synchronization
 ///
 /// If one connection ends, all do: a peer that is heard but sends no messages would delay all members.
 package final class TCPMemory: StreamMemory {
-    private let memory: MirrorMemory
+    private let memory: RegionCopy
     let connections: [TCPConnection]
     private let closedLinks = Mutex<Set<FabricChannel>>([])
 
-    package var mirror: Mirror { memory.mirror }
+    package var peerRegion: PeerRegion { memory.peerRegion }
     package let pollers: Int
     package let waitingBytesMax: Int
     package var waitingBytes: Int { connections.map(\.waitingBytes).max() ?? 0 }
@@ -25,7 +25,7 @@ package final class TCPMemory: StreamMemory {
     package init(
         size: Int, isCalled: Bool, pollers: (peer: Int, own: Int) = (1, 1), waitingBytesMax: Int = 256 << 20
     ) throws(FabricError) {
-        memory = try MirrorMemory(size: size)
+        memory = try RegionCopy(size: size)
         self.pollers = pollers.peer
         self.waitingBytesMax = waitingBytesMax
         connections = FabricChannel.all(pollers: max(pollers.peer, pollers.own)).map { [memory] _ in

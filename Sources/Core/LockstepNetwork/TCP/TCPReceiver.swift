@@ -1,7 +1,7 @@
 import LockstepFabric
 import NIOCore
 
-/// Passes the bytes of one connection to its inbox, and wakes the thread that reads the mirror.
+/// Passes the bytes of one connection to its inbox, and wakes the thread that reads the peer region.
 final class TCPReceiver: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer

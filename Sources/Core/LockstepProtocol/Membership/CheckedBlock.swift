@@ -32,11 +32,11 @@ struct CheckedBlock {
     }
 
     /// The words that were written under a key, nil if not all of them are here.
-    func read(key: Key, from mirror: Mirror) -> [UInt64]? {
-        let count = mirror.loadAcquiring(start)
+    func read(key: Key, from peerRegion: PeerRegion) -> [UInt64]? {
+        let count = peerRegion.loadAcquiring(start)
         guard count <= UInt64(capacity) else { return nil }
-        let checksum = mirror.loadAcquiring(start + 8)
-        let words = (0..<Int(count)).map { mirror.loadAcquiring(start + 16 + $0 * 8) }
+        let checksum = peerRegion.loadAcquiring(start + 8)
+        let words = (0..<Int(count)).map { peerRegion.loadAcquiring(start + 16 + $0 * 8) }
         return Self.checksum(words, key) == checksum ? words : nil
     }
 

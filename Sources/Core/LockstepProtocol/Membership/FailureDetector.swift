@@ -182,7 +182,7 @@ struct FailureDetector {
     /// True if the kernel has reported the member's death.
     func isDead(_ member: MemberRecord) -> Bool { state(of: member)?.isDead == true }
 
-    /// Returns a member's row, which is valid even if the member is not heard; nil if there is no mirror of it.
+    /// Returns a member's row, which is valid even if the member is not heard; nil if there is no access to its region.
     func row(of member: MemberRecord) -> MembershipRow? { state(of: member)?.row }
 
     /// Returns the first non-nil answer from the rows of all known peers, members or not, connected now or earlier.

@@ -113,8 +113,8 @@ package struct MembershipMachine: ~Copyable {
     // MARK: - Events
 
     /// Notes that there is a channel to a peer, for the first time or again, and that its region can be read.
-    package mutating func noteConnected(_ peer: Peer, incarnation: UInt64, _ mirror: Mirror) {
-        detector.connect(peer, incarnation: incarnation, MembershipRow(layout: layout, mirror: mirror))
+    package mutating func noteConnected(_ peer: Peer, incarnation: UInt64, _ peerRegion: PeerRegion) {
+        detector.connect(peer, incarnation: incarnation, MembershipRow(layout: layout, peerRegion: peerRegion))
         own.write(0, at: layout.echo(of: peer))
         effects.append(.push(own.everything(near: view.number), to: PeerSet([peer])))
     }

@@ -1,39 +1,39 @@
 import LockstepFabric
 
-/// A node's row, read through a mirror of its region by a peer or by the node itself.
+/// A node's row, read from its region by a peer or by the node itself.
 struct MembershipRow {
     let layout: MembershipLayout
-    let mirror: Mirror
+    let peerRegion: PeerRegion
 
-    var incarnation: UInt64 { mirror.loadAcquiring(layout.incarnation) }
-    var heartbeat: UInt64 { mirror.loadAcquiring(layout.heartbeat) }
-    var suspects: PeerSet { PeerSet(bits: mirror.loadAcquiring(layout.suspects)) }
-    var dead: PeerSet { PeerSet(bits: mirror.loadAcquiring(layout.dead)) }
-    var isLeaving: Bool { mirror.loadAcquiring(layout.leaving) == 1 }
-    var stall: UInt64 { mirror.loadAcquiring(layout.stall) }
-    var wallClock: UInt64 { mirror.loadAcquiring(layout.wallClock) }
-    var timeout: Int64 { Int64(clamping: mirror.loadAcquiring(layout.timeout)) }
-    var isBusy: Bool { mirror.loadAcquiring(layout.busy) == 1 }
-    var diskPressure: DiskPressure { DiskPressure(rawValue: mirror.loadAcquiring(layout.diskPressure)) ?? .normal }
-    func echo(of peer: Peer) -> Echo { Echo(word: mirror.loadAcquiring(layout.echo(of: peer))) }
+    var incarnation: UInt64 { peerRegion.loadAcquiring(layout.incarnation) }
+    var heartbeat: UInt64 { peerRegion.loadAcquiring(layout.heartbeat) }
+    var suspects: PeerSet { PeerSet(bits: peerRegion.loadAcquiring(layout.suspects)) }
+    var dead: PeerSet { PeerSet(bits: peerRegion.loadAcquiring(layout.dead)) }
+    var isLeaving: Bool { peerRegion.loadAcquiring(layout.leaving) == 1 }
+    var stall: UInt64 { peerRegion.loadAcquiring(layout.stall) }
+    var wallClock: UInt64 { peerRegion.loadAcquiring(layout.wallClock) }
+    var timeout: Int64 { Int64(clamping: peerRegion.loadAcquiring(layout.timeout)) }
+    var isBusy: Bool { peerRegion.loadAcquiring(layout.busy) == 1 }
+    var diskPressure: DiskPressure { DiskPressure(rawValue: peerRegion.loadAcquiring(layout.diskPressure)) ?? .normal }
+    func echo(of peer: Peer) -> Echo { Echo(word: peerRegion.loadAcquiring(layout.echo(of: peer))) }
 
     var complaints: Complaints {
         Complaints(
-            observed: PeerSet(bits: mirror.loadAcquiring(layout.observed)),
-            slow: PeerSet(bits: mirror.loadAcquiring(layout.slow)),
-            demotable: PeerSet(bits: mirror.loadAcquiring(layout.demotable)))
+            observed: PeerSet(bits: peerRegion.loadAcquiring(layout.observed)),
+            slow: PeerSet(bits: peerRegion.loadAcquiring(layout.slow)),
+            demotable: PeerSet(bits: peerRegion.loadAcquiring(layout.demotable)))
     }
 
     /// The record of a learner that wants to be a member.
     var newcomer: MemberRecord? {
-        guard mirror.loadAcquiring(layout.ready) == 1 else { return nil }
+        guard peerRegion.loadAcquiring(layout.ready) == 1 else { return nil }
         let key = CheckedBlock.Key(view: 0, number: incarnation)
-        guard var words = layout.record.read(key: key, from: mirror)?[...] else { return nil }
+        guard var words = layout.record.read(key: key, from: peerRegion)?[...] else { return nil }
         return MemberRecord(from: &words)
     }
 
     func slot(_ view: UInt64) -> MembershipSlot {
-        MembershipSlot(layout: layout.slot(view), view: view, tag: ViewTag(view: view), mirror: mirror)
+        MembershipSlot(layout: layout.slot(view), view: view, tag: ViewTag(view: view), peerRegion: peerRegion)
     }
 }
 
@@ -42,10 +42,10 @@ struct MembershipSlot {
     let layout: MembershipSlotLayout
     let view: UInt64
     let tag: ViewTag
-    let mirror: Mirror
+    let peerRegion: PeerRegion
 
     /// The number of the view that currently owns the slot.
-    var tagged: UInt64 { mirror.loadAcquiring(layout.view) }
+    var tagged: UInt64 { peerRegion.loadAcquiring(layout.view) }
     var isInstalled: Bool { count(layout.installed) == 1 }
     var isHolding: Bool { count(layout.holding) == 1 }
     var lacksGroups: Bool { count(layout.lacking) == 1 }
@@ -61,10 +61,10 @@ struct MembershipSlot {
     }
     var decision: Decision? { isDecided ? read(layout.decision, 0).flatMap(Decision.init) : nil }
 
-    private func count(_ offset: Int) -> UInt64 { Counter.unpack(mirror.loadAcquiring(offset), tag) ?? 0 }
+    private func count(_ offset: Int) -> UInt64 { Counter.unpack(peerRegion.loadAcquiring(offset), tag) ?? 0 }
 
     private func read(_ block: CheckedBlock, _ number: UInt64) -> [UInt64]? {
-        block.read(key: CheckedBlock.Key(view: view, number: number), from: mirror)
+        block.read(key: CheckedBlock.Key(view: view, number: number), from: peerRegion)
     }
 }
 
@@ -88,7 +88,7 @@ struct OwnMembershipRow {
         self.publishesAhead = publishesAhead
     }
 
-    var reader: MembershipRow { MembershipRow(layout: layout, mirror: region.mirror) }
+    var reader: MembershipRow { MembershipRow(layout: layout, peerRegion: region.peerRegion) }
 
     // MARK: - Writing
 
@@ -144,7 +144,7 @@ struct OwnMembershipRow {
         let last = CheckedBlock.Key(view: view, number: slot.accepted)
         let first = slot.layout.proposals[0]
         let second = slot.layout.proposals[1]
-        let isFree = !besideTheLast || first.read(key: last, from: region.mirror) == nil
+        let isFree = !besideTheLast || first.read(key: last, from: region.peerRegion) == nil
         let key = CheckedBlock.Key(view: view, number: ballot)
         blocks.append((isFree ? first : second).write(words, key: key, to: region))
     }

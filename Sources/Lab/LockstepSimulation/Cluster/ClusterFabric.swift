@@ -21,9 +21,9 @@ final class ClusterFabric: Fabric {
 
     var region: Region { process.memory.region }
 
-    func mirror(of peer: Peer) -> Mirror {
+    func peerRegion(of peer: Peer) -> PeerRegion {
         guard let other = peers[peer] else { preconditionFailure("a peer must be connected") }
-        return other === process ? region.mirror : process.mirror(of: other).mirror
+        return other === process ? region.peerRegion : process.copy(of: other).peerRegion
     }
 
     func sharesMemory(with peer: Peer) -> Bool { process.world.sharesMemory }

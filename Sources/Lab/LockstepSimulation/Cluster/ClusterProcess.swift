@@ -17,7 +17,7 @@ final class ClusterProcess {
     /// The time for which the process's clock has been stopped.
     private var stoodStill: Int64 = 0
     private var stoppedAt: Int64 = 0
-    private var mirrors: [UInt64: SimulatedMemory] = [:]
+    private var copies: [UInt64: SimulatedMemory] = [:]
     /// The bytes that the process has pushed: its memory as the others find it if it dies between two pushes.
     private lazy var published = SimulatedMemory(size: memory.size)
     /// The dead incarnations whose memory this process reads as they left it.
@@ -189,7 +189,7 @@ final class ClusterProcess {
 
     func arrive(_ snapshot: Snapshot, from sender: ClusterProcess) {
         guard isAlive, !buried.contains(sender.record.incarnation) else { return }
-        if !world.sharesMemory { snapshot.apply(to: mirror(of: sender)) }
+        if !world.sharesMemory { snapshot.apply(to: copy(of: sender)) }
         wake()
     }
 
@@ -202,22 +202,22 @@ final class ClusterProcess {
 
     func arrive(_ snapshot: Snapshot, _ masks: [UInt64], from sender: ClusterProcess) {
         guard isAlive, !world.sharesMemory, !buried.contains(sender.record.incarnation) else { return }
-        snapshot.apply(masks, to: mirror(of: sender))
+        snapshot.apply(masks, to: copy(of: sender))
         wake()
     }
 
-    func mirror(of other: ClusterProcess) -> SimulatedMemory {
+    func copy(of other: ClusterProcess) -> SimulatedMemory {
         if world.sharesMemory { return other.memory }
-        if let mirror = mirrors[other.record.incarnation] { return mirror }
-        let mirror = SimulatedMemory(size: memory.size)
-        mirrors[other.record.incarnation] = mirror
-        return mirror
+        if let copy = copies[other.record.incarnation] { return copy }
+        let copy = SimulatedMemory(size: memory.size)
+        copies[other.record.incarnation] = copy
+        return copy
     }
 
     /// Switches to reading a dead neighbour's memory as it was left, regardless of pushes in flight.
     private func bury(_ other: ClusterProcess) {
         guard !world.sharesMemory, buried.insert(other.record.incarnation).inserted else { return }
-        mirror(of: other).copy(other.published)
+        copy(of: other).copy(other.published)
     }
 
     func push(_ range: Range<Int>, over channels: [ClusterChannel], isData: Bool = false) {
@@ -290,7 +290,7 @@ final class ClusterProcess {
         case .connected(let other):
             engine.noteConnected(other)
             machine?.noteConnected(
-                other.record.peer, incarnation: other.record.incarnation, mirror(of: other).mirror)
+                other.record.peer, incarnation: other.record.incarnation, copy(of: other).peerRegion)
         case .broken(let other):
             note("loses its channel to \(other.name)")
             engine.noteDisconnected(other)

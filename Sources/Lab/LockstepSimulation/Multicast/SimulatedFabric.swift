@@ -31,9 +31,11 @@ package final class SimulatedFabric: Fabric {
 
     package var region: Region { memory.region }
 
-    package func mirror(of peer: Peer) -> Mirror { peer == me ? region.mirror : copies[peer.index].mirror }
+    package func peerRegion(of peer: Peer) -> PeerRegion {
+        peer == me ? region.peerRegion : copies[peer.index].peerRegion
+    }
 
-    /// The memory behind a mirror of a peer, to be filled before the start.
+    /// The memory behind a peer's region, to be filled before the start.
     package func copy(of peer: Peer) -> SimulatedMemory { copies[peer.index] }
 
     package func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {

@@ -56,7 +56,7 @@ package final class SimulatedMulticast {
         screenedCounts = scenario.members.map { _ in 0 }
         multicast = OrderedMulticast(
             layout: layout, region: fabric.region,
-            mirrors: scenario.members.map { fabric.mirror(of: $0.peer) },
+            peerRegions: scenario.members.map { fabric.peerRegion(of: $0.peer) },
             delivery: scenario.delivery, rules: rules, nullWindow: scenario.nullWindow
         )
         if scenario.delivery == .total, random.oneIn(3) { multicast.beginScreening() }

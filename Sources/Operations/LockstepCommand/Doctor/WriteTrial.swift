@@ -84,7 +84,7 @@ struct WriteTrial {
 
     /// Checks the other member's writes, and returns the number of faults.
     private func read(_ series: Series) throws(Stall) -> UInt64 {
-        let mirror = fabric.mirror(of: peer)
+        let peerRegion = fabric.peerRegion(of: peer)
         let formerFaults = own(.faults)
         while true {
             let confirmed = own(.confirmed)
@@ -94,7 +94,7 @@ struct WriteTrial {
             // The newest bytes come first, because they are the most likely to be missing.
             for number in (confirmed + 1...written).reversed() {
                 let offsets = words(of: slot(of: number, in: series), in: series)
-                if offsets.contains(where: { mirror.loadAcquiring($0) != number }) {
+                if offsets.contains(where: { peerRegion.loadAcquiring($0) != number }) {
                     publish(.faults, own(.faults) + 1)
                 }
             }
@@ -120,7 +120,7 @@ struct WriteTrial {
 
     private func own(_ counter: Counter) -> UInt64 { fabric.region.load(offset(of: counter)) }
 
-    private func theirs(_ counter: Counter) -> UInt64 { fabric.mirror(of: peer).loadAcquiring(offset(of: counter)) }
+    private func theirs(_ counter: Counter) -> UInt64 { fabric.peerRegion(of: peer).loadAcquiring(offset(of: counter)) }
 
     private func publish(_ counter: Counter, _ value: UInt64) {
         let offset = offset(of: counter)

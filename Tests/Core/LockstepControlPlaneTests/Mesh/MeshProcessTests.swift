@@ -112,7 +112,9 @@ private final class Parent: Sendable {
             request,
             handler: { [met, journal] event in
                 journal.note(event)
-                if case .connected(let node, let mirror, _) = event { met.child.withLock { $0 = (node, mirror) } }
+                if case .connected(let node, let peerMemory, _) = event {
+                    met.child.withLock { $0 = (node, peerMemory) }
+                }
             },
             waiting: { _ in })
     }
@@ -126,12 +128,12 @@ private final class Parent: Sendable {
 
     /// Parks, as a membership's thread does, until the child does not live any more, or a deadline.
     func sleep(until deadline: Int64?) async {
-        let mirror = met.child.withLock { $0!.1 }
+        let peerMemory = met.child.withLock { $0!.1 }
         let region = region
         await withCheckedContinuation { continuation in
             let thread = try? BlockingThread(name: "watcher") {
                 let fabric = NodeFabric(
-                    own: region, me: Peer(0), memories: [Peer(1): mirror], channel: .membership)
+                    own: region, me: Peer(0), memories: [Peer(1): peerMemory], channel: .membership)
                 while fabric.life(of: Peer(1)) == .alive, deadline.map({ lockstep_monotonic_ns() < $0 }) ?? true {
                     fabric.park(until: deadline) { fabric.life(of: Peer(1)) != .alive }
                 }

@@ -49,27 +49,29 @@ struct MeshTests {
         while arrived.withLock({ $0 == nil }) { try await Task.sleep(for: .milliseconds(1)) }
         let (kind, received, descriptor) = try #require(arrived.withLock { $0 })
         #expect(kind == .max && received == bytes)
-        let mirror = try SharedMemoryMirror(
+        let peerMemory = try SharedPeerMemory(
             descriptor: try #require(descriptor).number, size: SharedMemoryRegion.testSize)
-        #expect(mirror.mirror.loadAcquiring(SharedMemoryRegion.firstAllocation) == 99)
+        #expect(peerMemory.peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 99)
         receiver.close()
     }
 
     @Test("Connected nodes can read each other's regions")
     func regionsAreExchanged() async throws {
-        let mirrors = Mutex<[String: any PeerMemory]>([:])
+        let peerMemories = Mutex<[String: any PeerMemory]>([:])
         let cluster = freshCluster()
         let meshes = try ["a", "b"].enumerated().map { index, name in
             let region = SharedMemoryRegion.fresh()
             region.region.store(UInt64(index), at: SharedMemoryRegion.firstAllocation)
             return try Mesh(cluster: cluster, name: name, incarnation: UInt64(index + 1), region: region) { event in
-                if case .connected(let node, let mirror, _) = event { mirrors.withLock { $0[node.name] = mirror } }
+                if case .connected(let node, let peerMemory, _) = event {
+                    peerMemories.withLock { $0[node.name] = peerMemory }
+                }
             }
         }
         meshes[1].connect(to: meshes[0].own)
-        while mirrors.withLock({ $0.count < 2 }) { try await Task.sleep(for: .milliseconds(1)) }
-        let values = mirrors.withLock { mirrors in
-            mirrors.mapValues { $0.mirror.loadAcquiring(SharedMemoryRegion.firstAllocation) }
+        while peerMemories.withLock({ $0.count < 2 }) { try await Task.sleep(for: .milliseconds(1)) }
+        let values = peerMemories.withLock { peerMemories in
+            peerMemories.mapValues { $0.peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) }
         }
         #expect(values == ["a": 0, "b": 1])
         meshes.forEach { $0.close() }

@@ -11,9 +11,9 @@ struct RendezvousControlTests {
     func disconnectedPeerCountsAsFailed() throws {
         let control = try RendezvousControl()
         let region = SharedMemoryRegion.fresh()
-        let mirror = try SharedMemoryMirror(descriptor: region.descriptor, size: SharedMemoryRegion.testSize)
+        let peerMemory = try SharedPeerMemory(descriptor: region.descriptor, size: SharedMemoryRegion.testSize)
         let node = MeshNode(name: "a", incarnation: 7, process: 1, regionSize: SharedMemoryRegion.testSize)
-        control.note(.connected(node, mirror, because: ""))
+        control.note(.connected(node, peerMemory, because: ""))
         #expect(control.connected == [7] && control.failures.isEmpty)
         control.note(.disconnected(7, .died))
         #expect(control.connected.isEmpty && Array(control.failures.keys) == [7])

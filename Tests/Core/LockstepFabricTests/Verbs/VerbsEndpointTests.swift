@@ -4,7 +4,7 @@ import Testing
 
 @Suite("The encoding of RDMA endpoints")
 struct VerbsEndpointTests {
-    /// Version, Ethernet, LID, MTU, mirror, its size and key, first packet, packet size, partition key, global header,
+    /// Version, Ethernet, LID, MTU, peer region, its size and key, first packet, packet size, partition key, global header,
     /// and two queue pairs a channel.
     private let words: [UInt64] = [2, 1, 3, 1024, 0x7F00_0000_0000, 1 << 20, 77, 5, 512, 0xFFFF, 1, 11, 12, 13, 14]
 

@@ -39,7 +39,7 @@ extension VerbsHost {
         _ choices: [RDMAChoice] = choices
     ) throws -> [VerbsMemory] {
         let ports = try [open(0, first, settings, choices), open(1, second, settings, choices)]
-        // Each host has the mirror of the other's region.
+        // Each host has a copy of the other's region.
         let memories = try [
             VerbsMemory(on: ports[1], size: regionSize, pollers: first.pollers),
             VerbsMemory(on: ports[0], size: regionSize, pollers: second.pollers),

@@ -119,21 +119,21 @@ struct VerbsTests {
         #expect(outcome == (mtu == 1500 ? .fullPacketsLost : .arrived))
     }
 
-    @Test("A new connection takes the zeroed mirror of a former connection, and locked memory has a limit")
-    func mirrorPool() throws {
+    @Test("A new connection takes the zeroed peer region of a former connection, and locked memory has a limit")
+    func regionPool() throws {
         var settings = VerbsSettings()
         settings.lockedBytesMax = regionSize * 5 / 2
         let port = try VerbsHost.open(0, SharedMemoryRegion(name: "verbs-pool", size: regionSize), settings)
         func connect() throws -> UInt32 {
             let memory = try VerbsMemory(on: port, size: regionSize)
-            #expect(memory.mirror.loadAcquiring(0) == 0)
+            #expect(memory.peerRegion.loadAcquiring(0) == 0)
             memory.memory.region.store(1, at: 0)
             #expect(throws: FabricError.self) { try VerbsMemory(on: port, size: regionSize) }
-            return withExtendedLifetime(memory) { memory.endpoint.mirrorKey }
+            return withExtendedLifetime(memory) { memory.endpoint.peerRegionKey }
         }
         let key = try connect()
         #expect(try connect() == key)
-        port.mirrors.releaseSpares(returnedBefore: .max)
+        port.pool.releaseSpares(returnedBefore: .max)
         #expect(try connect() != key)
     }
 
@@ -225,7 +225,7 @@ struct VerbsTests {
         }
     }
 
-    @Test("Only its owner writes a mirror, even if others know its key")
+    @Test("Only its owner writes a peer region, even if others know its key")
     func foreignKey() throws {
         let regions = try (0..<2).map { try SharedMemoryRegion(name: "verbs-key-\($0)", size: regionSize) }
         let ports = try [VerbsHost.open(0, regions[0]), VerbsHost.open(1, regions[1])]
@@ -233,8 +233,8 @@ struct VerbsTests {
         let here = try (0..<2).map { _ in try VerbsMemory(on: ports[0], size: regionSize) }
         let there = try (0..<2).map { _ in try VerbsMemory(on: ports[1], size: regionSize) }
         var stolen = here[1].endpoint
-        stolen.mirrorAddress = here[0].endpoint.mirrorAddress
-        stolen.mirrorKey = here[0].endpoint.mirrorKey
+        stolen.peerRegionAddress = here[0].endpoint.peerRegionAddress
+        stolen.peerRegionKey = here[0].endpoint.peerRegionKey
         try there[1].connect(to: stolen)
         try here[1].connect(to: there[1].endpoint)
         let link = there[1].open(.polling, from: regions[1])
@@ -242,8 +242,8 @@ struct VerbsTests {
         link.push(SharedMemoryRegion.firstAllocation..<SharedMemoryRegion.firstAllocation + 8)
         link.flush(waking: false)
         // It parks alone when the device has refused it.
-        while !link.prepareToPark(), here[0].mirror.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0 {}
-        #expect(here[0].mirror.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0)
+        while !link.prepareToPark(), here[0].peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0 {}
+        #expect(here[0].peerRegion.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0)
     }
 
     @Test("RDMA writes reach a peer over IPv6")
@@ -281,7 +281,7 @@ enum SetupFailure: CaseIterable {
         let port = try VerbsHost.open(0, regions[0], settings, choices)
         let memory = try VerbsMemory(on: port, size: self == .room ? 1 << 60 : regionSize)
         var other = try VerbsMemory(on: VerbsHost.open(1, regions[1]), size: regionSize).endpoint
-        if self == .region { other.mirrorSize += 8 }
+        if self == .region { other.peerRegionSize += 8 }
         // An address that no route leads to.
         if self == .path { other.gid = [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF, 203, 0, 113, 1] }
         try memory.connect(to: other)
@@ -292,7 +292,7 @@ enum SetupFailure: CaseIterable {
 private struct LinkedPair {
     let own: Region
     let offset: Int
-    let arrived: Mirror
+    let arrived: PeerRegion
     let first, second: any RemoteLink
     /// The second node's memory, as the first node sees it.
     let memory: VerbsMemory
@@ -305,7 +305,7 @@ private struct LinkedPair {
         offset = try regions[0].allocate(1024)
         let memories = try VerbsHost.pair(regions[0], regions[1], settings, choices)
         own = regions[0].region
-        arrived = memories[0].mirror
+        arrived = memories[0].peerRegion
         memory = memories[1]
         first = memories[1].open(channel, from: regions[0])
         second = memories[0].open(channel, from: regions[1])

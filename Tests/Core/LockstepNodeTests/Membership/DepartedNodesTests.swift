@@ -31,7 +31,7 @@ struct DepartedNodesTests {
                 network: MeshNetwork(endpoint: endpoint, region: region, sharesMemory: false, rdma: rdma)))
         let member = node.membership.rendezvous.mesh.own
         mesh.connect(to: member)
-        try await wait { inbox.mirror(of: member.id) != nil }
+        try await wait { inbox.memory(of: member.id) != nil }
         mesh.send(.follow(ClusterMessage.NodeRecord(MemberRecord(Peer(9), own))), to: member.id)
         try await wait { inbox.answer(of: member.id) == true }
         return (mesh, inbox)
@@ -46,10 +46,10 @@ struct DepartedNodesTests {
             let learner = try await connectLearner(to: node)
             defer { learner.mesh.close() }
             #expect(OpenSocket.accepted(at: cluster.seeds[0]).count >= 3)
-            let memory = learner.inbox.mirror(of: node.membership.me.incarnation)
+            let memory = learner.inbox.memory(of: node.membership.me.incarnation)
             try #require(memory as? any RemoteMemory).close()
             try await wait { OpenSocket.accepted(at: cluster.seeds[0]).isEmpty }
-            try await wait { await node.membership.mirrors.isEmpty }
+            try await wait { await node.membership.peerMemories.isEmpty }
             #expect(node.membership.inbox.isAlone)
         }
         #expect(node.membership.view.number == view)
@@ -60,7 +60,7 @@ struct DepartedNodesTests {
     func leaverClosesItsChannels() async throws {
         let node = try await cluster.join("a")
         let learner = try await connectLearner(to: node)
-        let memory = try #require(learner.inbox.mirror(of: node.membership.me.incarnation) as? any RemoteMemory)
+        let memory = try #require(learner.inbox.memory(of: node.membership.me.incarnation) as? any RemoteMemory)
         for socket in OpenSocket.accepted(at: cluster.seeds[0]) { socket.dropPackets() }
         learner.mesh.close()
         #expect(!memory.isOpen)

@@ -264,11 +264,11 @@ struct FoundingTests {
         let former = try #require(await node.membership.places.values.first)
         await visitor.leave()
         _ = try await node.view { $0.members.count == 1 }
-        let memory = try #require(await node.membership.mirrors[former.incarnation])
+        let memory = try #require(await node.membership.peerMemories[former.incarnation])
         await node.membership.connect(MemberRecord(peer: former.peer, incarnation: 7), memory)
         let next = try await cluster.join("c")
         _ = try await node.view { $0.members.count == 2 }
-        #expect(await node.membership.mirrors[former.incarnation] == nil)
+        #expect(await node.membership.peerMemories[former.incarnation] == nil)
         await leave([node, next])
     }
 }

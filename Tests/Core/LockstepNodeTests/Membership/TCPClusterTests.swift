@@ -132,7 +132,7 @@ struct TCPClusterTests {
             let view = nodes[0].membership.view
             let sum = try await ledgers[0].deposit(1, to: "x")
             for rank in broken {
-                let memory = nodes[0].membership.inbox.mirror(of: view.members[rank].incarnation)
+                let memory = nodes[0].membership.inbox.memory(of: view.members[rank].incarnation)
                 try #require(memory as? any RemoteMemory).close()
             }
             let next = try await nodes[0].view { $0.number > view.number }

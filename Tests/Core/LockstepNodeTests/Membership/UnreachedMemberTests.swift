@@ -24,7 +24,7 @@ struct UnreachedMemberTests {
         }
         let view = MembershipView(number: 1, members: Array(members[..<2]))
         let inbox = MeshInbox()
-        let memory = try SharedMemoryMirror(descriptor: other.region.descriptor, size: size)
+        let memory = try SharedPeerMemory(descriptor: other.region.descriptor, size: size)
         inbox.note(.connected(try members[1].node, memory, because: ""))
         let rendezvous = try await RendezvousNode("a", in: configuration.cluster, expecting: 1).join()
         let membership = try Membership(

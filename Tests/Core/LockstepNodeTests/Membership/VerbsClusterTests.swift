@@ -84,7 +84,7 @@ struct VerbsClusterTests {
         // Until the devices have given each other up.
         for node in nodes {
             for other in view.members where other.incarnation != node.membership.me.incarnation {
-                while (node.membership.inbox.mirror(of: other.incarnation) as? any RemoteMemory)?.isOpen == true {
+                while (node.membership.inbox.memory(of: other.incarnation) as? any RemoteMemory)?.isOpen == true {
                     try await Task.sleep(for: .milliseconds(10))
                 }
             }

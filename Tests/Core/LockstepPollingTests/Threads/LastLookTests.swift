@@ -41,7 +41,7 @@ private final class ScriptedFabric: Fabric {
     }
 
     var region: Region { own.region }
-    func mirror(of peer: Peer) -> Mirror { (peer.index == 0 ? own : self.peer).region.mirror }
+    func peerRegion(of peer: Peer) -> PeerRegion { (peer.index == 0 ? own : self.peer).region.peerRegion }
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {}
     func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
 

@@ -33,7 +33,7 @@ struct DeadMembersTests {
                 row.begin(1)
                 row.write(1, at: \.holding, of: 1)
                 rows.append(row)
-                machine.noteConnected(member.peer, incarnation: member.incarnation, memories[place].mirror)
+                machine.noteConnected(member.peer, incarnation: member.incarnation, memories[place].peerRegion)
             }
             machine.noteInstalled(1)
         }
@@ -88,7 +88,7 @@ struct DeadMembersTests {
             }
             machine.noteBroken(others[place - 1].peer, incarnation: others[place - 1].incarnation)
             wedge(promising: 1)
-            return MembershipRow(layout: layout, mirror: memories[0].mirror).slot(1).accepted > 0
+            return MembershipRow(layout: layout, peerRegion: memories[0].peerRegion).slot(1).accepted > 0
         }
 
         private mutating func step() -> [MembershipEffect] {

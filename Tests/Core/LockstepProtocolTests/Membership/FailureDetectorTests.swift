@@ -23,7 +23,7 @@ struct FailureDetectorTests {
         }
 
         func connect() {
-            let row = MembershipRow(layout: layout, mirror: memory.mirror)
+            let row = MembershipRow(layout: layout, peerRegion: memory.peerRegion)
             detector.connect(peer.peer, incarnation: peer.incarnation, row)
         }
 
@@ -66,7 +66,7 @@ struct FailureDetectorTests {
         memory.region.store(UInt64(100), at: layout.timeout)
         let settings = MembershipSettings(timeout: 1000, heartbeatInterval: 200, backoff: 5)
         var detector = FailureDetector(me: Peer(0), settings: settings, rules: .all, now: 0)
-        detector.connect(Peer(1), incarnation: 7, MembershipRow(layout: layout, mirror: memory.mirror))
+        detector.connect(Peer(1), incarnation: 7, MembershipRow(layout: layout, peerRegion: memory.peerRegion))
         let isDue = detector.isBeatDue()
         #expect(isDue && detector.deadline == 20)
     }

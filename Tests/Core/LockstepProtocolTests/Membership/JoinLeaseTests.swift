@@ -32,7 +32,7 @@ struct JoinLeaseTests {
         let hosts = records.map { Host($0, in: MembershipView(number: 1, members: Array(records.prefix(2)))) }
         for host in hosts {
             for (record, other) in zip(records, hosts) where other !== host {
-                host.machine.noteConnected(record.peer, incarnation: record.incarnation, other.memory.mirror)
+                host.machine.noteConnected(record.peer, incarnation: record.incarnation, other.memory.peerRegion)
             }
             host.machine.noteInstalled(1)
         }

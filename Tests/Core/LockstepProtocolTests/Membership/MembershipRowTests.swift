@@ -18,7 +18,7 @@ struct MembershipRowTests {
         for offset in ranges.flatMap({ stride(from: $0.lowerBound, to: $0.upperBound, by: 8) }) {
             copy.region.store(own.region.load(offset), at: offset)
         }
-        #expect(layout.slot(1).report.read(key: .init(view: 1, number: 0), from: copy.mirror) == [1, 2, 3])
+        #expect(layout.slot(1).report.read(key: .init(view: 1, number: 0), from: copy.peerRegion) == [1, 2, 3])
         #expect(ranges.map(\.count).reduce(0, +) < 1024)
         withExtendedLifetime((own, copy)) {}
     }

@@ -29,7 +29,7 @@ struct SuspicionTests {
                 row.begin(1)
                 row.write(1, at: \.holding, of: 1)
                 rows.append(row)
-                machine.noteConnected(member.peer, incarnation: member.incarnation, memory.mirror)
+                machine.noteConnected(member.peer, incarnation: member.incarnation, memory.peerRegion)
             }
             machine.noteInstalled(1)
         }
@@ -47,7 +47,7 @@ struct SuspicionTests {
                     if case .wedge = effect { machine.noteWedged(WedgeReport(receivedAtWedge: [])) }
                 }
             }
-            let proposed = MembershipRow(layout: layout, mirror: memories[0].mirror).slot(1)
+            let proposed = MembershipRow(layout: layout, peerRegion: memories[0].peerRegion).slot(1)
             return proposed.accepted > 0 ? proposed.proposal(proposed.accepted) : nil
         }
 

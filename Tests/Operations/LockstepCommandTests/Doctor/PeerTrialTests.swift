@@ -10,11 +10,11 @@ import Testing
 struct PeerTrialTests {
     @Test("Both doctors report a network on which counters overtake their data", arguments: [nil, 0, 1] as [Int?])
     func order(reorderingRank: Int?) async throws {
-        let mirrors = try (0..<2).map { _ in try MirrorMemory(size: WriteTrial.byteCount) }
+        let copies = try (0..<2).map { _ in try RegionCopy(size: WriteTrial.byteCount) }
         @Sendable func grades(at rank: Int) async throws -> [Finding.Grade] {
             let result: Result<[Finding.Grade], any Error> = await BlockingThread.value(named: "doctor") {
                 Result {
-                    let fabric = try CopyingFabric(rank: rank, mirrors, reorders: rank == reorderingRank)
+                    let fabric = try CopyingFabric(rank: rank, copies, reorders: rank == reorderingRank)
                     let trial = WriteTrial(fabric: fabric, rank: rank, start: 0)
                     return [try PeerTrial.size(in: trial).grade, try PeerTrial.order(in: trial, nanoseconds: 0).grade]
                 }
@@ -30,8 +30,8 @@ struct PeerTrialTests {
 
     @Test("A doctor stops waiting for a host that does not answer")
     func stall() throws {
-        let mirrors = try (0..<2).map { _ in try MirrorMemory(size: WriteTrial.byteCount) }
-        let fabric = try CopyingFabric(rank: 0, mirrors, reorders: false)
+        let copies = try (0..<2).map { _ in try RegionCopy(size: WriteTrial.byteCount) }
+        let fabric = try CopyingFabric(rank: 0, copies, reorders: false)
         let trial = WriteTrial(fabric: fabric, rank: 0, start: 0, timeout: 1_000_000)
         #expect(throws: WriteTrial.Stall.self) { try PeerTrial.size(in: trial) }
     }
@@ -47,28 +47,28 @@ struct PeerTrialTests {
 
 /// A fabric that copies each push at once. If it reorders, a long push arrives only with the next long push.
 private final class CopyingFabric: Fabric {
-    private let own: MirrorMemory
-    private let mirrors: [MirrorMemory]
+    private let own: RegionCopy
+    private let copies: [RegionCopy]
     private let rank: Int
     private let reorders: Bool
     private var held: (offset: Int, bytes: [UInt8])?
 
-    init(rank: Int, _ mirrors: [MirrorMemory], reorders: Bool) throws {
-        own = try MirrorMemory(size: WriteTrial.byteCount)
-        self.mirrors = mirrors
+    init(rank: Int, _ copies: [RegionCopy], reorders: Bool) throws {
+        own = try RegionCopy(size: WriteTrial.byteCount)
+        self.copies = copies
         self.rank = rank
         self.reorders = reorders
     }
 
     var region: Region { own.region }
 
-    func mirror(of peer: Peer) -> LockstepFabric.Mirror { mirrors[peer.index].mirror }
+    func peerRegion(of peer: Peer) -> PeerRegion { copies[peer.index].peerRegion }
 
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
         var arriving: (offset: Int, bytes: [UInt8])? = (range.lowerBound, Array(region.bytes(range)))
         if reorders, range.count > 4096 { swap(&arriving, &held) }
         guard let write = arriving else { return }
-        write.bytes.withUnsafeBytes { mirrors[rank].region.storeWords($0, at: write.offset) }
+        write.bytes.withUnsafeBytes { copies[rank].region.storeWords($0, at: write.offset) }
     }
 
     func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}

@@ -54,7 +54,7 @@ struct Candidacy {
         let nodes = inbox.told?.members.compactMap { try? $0.node } ?? members
         var reached: [MeshNode] = []
         for node in nodes {
-            if inbox.mirror(of: node.id) == nil { mesh.connect(to: node) } else { reached.append(node) }
+            if inbox.memory(of: node.id) == nil { mesh.connect(to: node) } else { reached.append(node) }
         }
         ask(reached.map(\.id))
         return reached
@@ -98,7 +98,7 @@ struct Candidacy {
             let current = inbox.told.map { $0.number > view.number ? $0 : view } ?? view
             let asks = looks % Self.looksPerQuestion == 0
             for other in current.members where !followed.contains(other.incarnation) {
-                guard let mirror = inbox.mirror(of: other.incarnation) else {
+                guard let peerMemory = inbox.memory(of: other.incarnation) else {
                     // A malformed record has no address, so the join fails at its deadline.
                     if asks, let node = try? other.node { mesh.connect(to: node) }
                     continue
@@ -107,7 +107,7 @@ struct Candidacy {
                 case true? where other.name == mesh.own.name:
                     throw nameTaken(by: other)
                 case true?:
-                    membership.tell { $0.connect(other, mirror) }
+                    membership.tell { $0.connect(other, peerMemory) }
                     followed.insert(other.incarnation)
                 case false?:
                     throw TryAgain()

@@ -64,7 +64,7 @@ extension Membership {
             closeConnections(to: record.incarnation)
             noteEnd(of: record.incarnation)
             machine.noteForgotten(record.peer, incarnation: record.incarnation)
-            mirrors[record.incarnation] = nil
+            peerMemories[record.incarnation] = nil
             dead.remove(record.incarnation)
             renewed.remove(record.incarnation)
         }
@@ -72,7 +72,7 @@ extension Membership {
 
     /// Closes the connections to a node of another host. If the node still runs, it may connect again to ask for the view.
     private func closeConnections(to node: UInt64) {
-        guard let memory = mirrors[node] as? any RemoteMemory else { return }
+        guard let memory = peerMemories[node] as? any RemoteMemory else { return }
         memory.close()
         rendezvous.mesh.closeIfBroken(node)
     }

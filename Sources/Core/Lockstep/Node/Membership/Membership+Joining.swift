@@ -59,8 +59,8 @@ extension Membership {
     func found() throws {
         for member in machine.view.members where member != me {
             // The member has died while the view was formed.
-            guard let mirror = inbox.mirror(of: member.incarnation) else { throw Rendezvous.TryAgain() }
-            connect(member, mirror)
+            guard let peerMemory = inbox.memory(of: member.incarnation) else { throw Rendezvous.TryAgain() }
+            connect(member, peerMemory)
         }
         try begin(machine.view, by: nil)
     }

@@ -18,31 +18,31 @@ extension Membership {
     }
 
     /// Lets the machine read the row of a node.
-    func connect(_ record: MemberRecord, _ mirror: any PeerMemory) {
+    func connect(_ record: MemberRecord, _ peerMemory: any PeerMemory) {
         guard record != me else { return }
-        if let former = mirrors[record.incarnation] { return replace(former, by: mirror, of: record) }
+        if let former = peerMemories[record.incarnation] { return replace(former, by: peerMemory, of: record) }
         if let other = places[record.peer] {
             guard !isMember(other) else { return }
             _ = fabric.disconnect(other.peer)
             displaced.append(other)
         }
-        mirrors[record.incarnation] = mirror
+        peerMemories[record.incarnation] = peerMemory
         places[record.peer] = record
-        fabric.connect(record.peer, mirror)
-        machine.noteConnected(record.peer, incarnation: record.incarnation, mirror.mirror)
+        fabric.connect(record.peer, peerMemory)
+        machine.noteConnected(record.peer, incarnation: record.incarnation, peerMemory.peerRegion)
         if let installation = pending { install(installation) }
     }
 
     /// Replaces the memory of a node that has reconnected. Data pushed to it may be lost, so the view has to end; until
     /// then only rows come from the new memory.
-    private func replace(_ former: any PeerMemory, by mirror: any PeerMemory, of record: MemberRecord) {
-        guard mirror is any RemoteMemory, mirror !== former, places[record.peer] == record else { return }
+    private func replace(_ former: any PeerMemory, by peerMemory: any PeerMemory, of record: MemberRecord) {
+        guard peerMemory is any RemoteMemory, peerMemory !== former, places[record.peer] == record else { return }
         _ = fabric.disconnect(record.peer)
-        mirrors[record.incarnation] = mirror
+        peerMemories[record.incarnation] = peerMemory
         renewed.remove(record.incarnation)
-        fabric.connect(record.peer, mirror)
+        fabric.connect(record.peer, peerMemory)
         machine.noteBroken(record.peer, incarnation: record.incarnation)
-        machine.noteConnected(record.peer, incarnation: record.incarnation, mirror.mirror)
+        machine.noteConnected(record.peer, incarnation: record.incarnation, peerMemory.peerRegion)
     }
 
     func isMember(_ record: MemberRecord) -> Bool { machine.view.rank(of: record) != nil }
@@ -119,7 +119,7 @@ extension Membership {
         let node = candidate.incarnation
         let isPlaceFree = followers[candidate.peer] == nil || followers[candidate.peer] == node
         guard installed?.members.allSatisfy({ $0.peer != candidate.peer || $0 == candidate }) == true,
-            isPlaceFree, let memory = inbox.mirror(of: node)
+            isPlaceFree, let memory = inbox.memory(of: node)
         else { return rendezvous.mesh.send(.following(false), to: node) }
         followers[candidate.peer] = node
         connect(candidate, memory)
@@ -151,7 +151,7 @@ extension Membership {
             }
             // Only a member that was out of reach: one that is merely slow gains nothing from a new connection.
             guard unreached.remove(node) != nil else { continue }
-            (mirrors[node] as? any StreamMemory)?.close()
+            (peerMemories[node] as? any StreamMemory)?.close()
             rendezvous.mesh.redial(node)
         }
     }

@@ -84,11 +84,11 @@ extension Membership {
 
     /// Begins a decided view as soon as the memory of all its members is here.
     func install(_ installation: Installation) {
-        let missing = installation.view.members.filter { $0 != me && mirrors[$0.incarnation] == nil }
+        let missing = installation.view.members.filter { $0 != me && peerMemories[$0.incarnation] == nil }
         guard !missing.isEmpty else { return begin(installation) }
         pending = installation
         for member in missing {
-            if let memory = inbox.mirror(of: member.incarnation) {
+            if let memory = inbox.memory(of: member.incarnation) {
                 tell { $0.connect(member, memory) }
             } else if let node = try? member.node {
                 // A malformed record has no address, so its member counts as unreachable.
@@ -112,7 +112,8 @@ extension Membership {
     func begin(_ next: MembershipView, by installation: Installation?) throws {
         let view = try ClusterView(next, me: me, change: installation.map(ClusterView.Change.init))
         let memories = try next.members.filter { $0 != me }.reduce(into: [Peer: any PeerMemory]()) { memories, member in
-            memories[member.peer] = try mirrors[member.incarnation] ?? UnreachedMemory(size: member.node.regionSize)
+            memories[member.peer] =
+                try peerMemories[member.incarnation] ?? UnreachedMemory(size: member.node.regionSize)
         }
         let members = Set(view.members.map(\.incarnation))
         feed.exclusions.withLock { [logger] in $0.note(view, logger: logger) }

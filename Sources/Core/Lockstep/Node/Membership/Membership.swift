@@ -25,7 +25,7 @@ public actor Membership {
 
     // MARK: - Views
 
-    /// The protocol. It reads the memory in `mirrors`, and so must not be used once `ending` is set.
+    /// The protocol. It reads the memory in `peerMemories`, and so must not be used once `ending` is set.
     var machine: MembershipMachine
     /// The view that the pollers have begun; nil until this node is a member.
     var installed: MembershipView?
@@ -60,7 +60,7 @@ public actor Membership {
     let fabric: NodeFabric
     /// The memory of every connected node, by incarnation. A departed node's memory stays for two views, since it may
     /// be read until then.
-    var mirrors: [UInt64: any PeerMemory] = [:]
+    var peerMemories: [UInt64: any PeerMemory] = [:]
     /// The node at each place in the fabric's tables.
     var places: [Peer: MemberRecord] = [:]
     /// Former members and candidates whose places newcomers have taken, and whose memory is not released yet.
@@ -81,7 +81,7 @@ public actor Membership {
 
     /// Returns the size of the RDMA packets to a member; nil if RDMA does not connect the member.
     package nonisolated func rdmaPacketSize(to member: ClusterView.Member) -> VerbsPacketSize? {
-        (inbox.mirror(of: member.incarnation) as? VerbsMemory)?.packetSize
+        (inbox.memory(of: member.incarnation) as? VerbsMemory)?.packetSize
     }
 
     // MARK: - Clocks
@@ -122,7 +122,7 @@ public actor Membership {
         // No task sees view 0: the join returns when a real one is published.
         self.feed = try feed ?? ViewFeed(ClusterView(MembershipView(number: 0, members: [me]), me: me))
         exchange = StateExchange(pollers: resources.pollers, mesh: rendezvous.mesh) {
-            inbox.mirror(of: $0).map { $0 is SharedMemoryMirror }
+            inbox.memory(of: $0).map { $0 is SharedPeerMemory }
         }
         thread = MembershipThread(waker: resources.region.waker(of: .membership))
         fabric = NodeFabric(own: resources.region, me: me.peer, channel: .membership)
@@ -165,7 +165,7 @@ public actor Membership {
             failJoining(error as? LockstepError ?? LockstepError(.unsupportedHost, "\(error)", cause: error))
         }
         fabric.connect(only: [:])
-        mirrors = [:]
+        peerMemories = [:]
         // No task may wait for a comparison that will not come.
         resources.pollers.clock.isCompared = true
         ended.succeed(ending ?? .hasLeft)

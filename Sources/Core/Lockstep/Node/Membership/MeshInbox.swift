@@ -10,7 +10,7 @@ final class MeshInbox: Sendable {
 
     private struct State {
         /// The memory of every node that is connected.
-        var mirrors: [UInt64: any PeerMemory] = [:]
+        var peerMemories: [UInt64: any PeerMemory] = [:]
         /// The reason for the choice of fabric, for each such node.
         var reasons: [UInt64: String] = [:]
         /// The newest view that a member has reported.
@@ -25,17 +25,17 @@ final class MeshInbox: Sendable {
     /// Handles an event, on the mesh's thread.
     func note(_ event: MeshEvent) {
         switch event {
-        case .connected(let node, let mirror, let reason):
+        case .connected(let node, let peerMemory, let reason):
             let member = state.withLock { state in
-                state.mirrors[node.id] = mirror
+                state.peerMemories[node.id] = peerMemory
                 state.reasons[node.id] = reason
                 return state.member
             }
             member?.resources.calls.noteConnected(node.id)
-            member?.tell { $0.noteConnected(node.id, mirror) }
+            member?.tell { $0.noteConnected(node.id, peerMemory) }
         case .disconnected(let node, _):
             let member = state.withLock { state in
-                state.mirrors[node] = nil
+                state.peerMemories[node] = nil
                 state.reasons[node] = nil
                 state.answers[node] = nil
                 return state.member
@@ -102,15 +102,15 @@ final class MeshInbox: Sendable {
         _ = consume former
     }
 
-    func mirror(of node: UInt64) -> (any PeerMemory)? { state.withLock { $0.mirrors[node] } }
+    func memory(of node: UInt64) -> (any PeerMemory)? { state.withLock { $0.peerMemories[node] } }
 
     /// Returns the kind of link to another node, and why it was chosen; nil if the node is not connected.
     func link(to node: UInt64) -> (NodeStatus.Link, reason: String)? {
-        state.withLock { state in state.mirrors[node].map { (NodeStatus.Link($0), state.reasons[node] ?? "") } }
+        state.withLock { state in state.peerMemories[node].map { (NodeStatus.Link($0), state.reasons[node] ?? "") } }
     }
 
     /// True if no node is connected any more.
-    var isAlone: Bool { state.withLock(\.mirrors.isEmpty) }
+    var isAlone: Bool { state.withLock(\.peerMemories.isEmpty) }
 
     /// The newest view that a member has reported.
     var told: MembershipView? { state.withLock(\.told) }

@@ -64,7 +64,7 @@ struct BlockLink {
     let peer: Peer
     private let me: Peer
     private let layout: BulkLayout
-    private let mirror: Mirror
+    private let peerRegion: PeerRegion
     private let tag: UInt64
     /// The frames that wait for a slot. Those without bytes go first.
     private var notices: Deque<BlockFrame> = []
@@ -79,7 +79,7 @@ struct BlockLink {
     init(to peer: Peer, from me: Peer, view: UInt64, _ layout: BulkLayout, _ fabric: any Fabric) {
         self.me = me
         self.layout = layout
-        mirror = fabric.mirror(of: peer)
+        peerRegion = fabric.peerRegion(of: peer)
         self.peer = peer
         tag = view << Self.countBits
     }
@@ -90,7 +90,7 @@ struct BlockLink {
     private func slot(_ number: Int) -> Int { number % layout.window * (BlockFrame.headSize + layout.blockBytes) }
 
     private func count(at offset: Int) -> Int {
-        let word = mirror.loadAcquiring(offset) ^ tag
+        let word = peerRegion.loadAcquiring(offset) ^ tag
         return word >> Self.countBits == 0 ? Int(word) : 0
     }
 
@@ -170,11 +170,11 @@ struct BlockLink {
             return nil
         }
         defer { taken += 1 }
-        let window = Int(clamping: mirror.loadAcquiring(layout.frames(for: me)))
-        guard window % 8 == 0, window <= mirror.size - Self.windowBytes(layout) else { return nil }
+        let window = Int(clamping: peerRegion.loadAcquiring(layout.frames(for: me)))
+        guard window % 8 == 0, window <= peerRegion.size - Self.windowBytes(layout) else { return nil }
         let start = window + slot(taken) + BlockFrame.headSize
-        return BlockFrame(mirror.bytes(start - BlockFrame.headSize..<start), blockBytes: layout.blockBytes).map {
-            ($0, mirror.bytes(start..<start + $0.range.count))
+        return BlockFrame(peerRegion.bytes(start - BlockFrame.headSize..<start), blockBytes: layout.blockBytes).map {
+            ($0, peerRegion.bytes(start..<start + $0.range.count))
         }
     }
 }

@@ -90,7 +90,7 @@ package final class BufferPool: Sendable {
         var mesh: (any MeshPort)?
         var view: ClusterView?
         /// The regions of the other members of this host, valid until the view ends.
-        var mirrors: [Peer: Mirror] = [:]
+        var peerRegions: [Peer: PeerRegion] = [:]
         var isTrimming = false
 
         var bytes: Int { buffers.reduce(0) { $0 + ($1?.size ?? 0) } }
@@ -161,7 +161,7 @@ package final class BufferPool: Sendable {
         guard state.buffers[slot]?.returnedAt != nil, var use = state.buffers[slot]?.use else { return false }
         if let me = state.view?.me.peer {
             for reader in use.readers
-            where state.mirrors[reader]?.loadAcquiring(layout.released(slot, of: me)) == use.message {
+            where state.peerRegions[reader]?.loadAcquiring(layout.released(slot, of: me)) == use.message {
                 use.readers.remove(reader)
             }
             state.buffers[slot]?.use = use
@@ -256,14 +256,14 @@ package final class BufferPool: Sendable {
                 if state.buffers[slot]?.returnedAt != nil { retire(slot, &state) }
             }
             state.view = nil
-            state.mirrors = [:]
+            state.peerRegions = [:]
         }
     }
 
-    func enter(_ view: ClusterView, _ mirrors: [Peer: Mirror]) {
+    func enter(_ view: ClusterView, _ peerRegions: [Peer: PeerRegion]) {
         state.withLock { state in
             state.view = view
-            state.mirrors = mirrors
+            state.peerRegions = peerRegions
             let members = Set(view.members.map(\.incarnation))
             for slot in state.buffers.indices {
                 guard let holders = state.buffers[slot]?.holders else { continue }
@@ -276,7 +276,7 @@ package final class BufferPool: Sendable {
     func close() {
         state.withLock { state in
             state.view = nil
-            state.mirrors = [:]
+            state.peerRegions = [:]
             state.mesh = nil
             for slot in state.buffers.indices {
                 state.buffers[slot]?.isGivenUp = true

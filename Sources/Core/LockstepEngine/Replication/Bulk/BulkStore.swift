@@ -232,7 +232,7 @@ package final class BulkStore: Sendable {
     func enter(_ view: ClusterView, on fabric: any Fabric, relaying: @escaping Relaying) -> BlockRelay? {
         let others = view.members.map(\.peer).filter { $0 != view.me.peer }
         let near = others.filter(fabric.sharesMemory)
-        pool.enter(view, Dictionary(uniqueKeysWithValues: near.map { ($0, fabric.mirror(of: $0)) }))
+        pool.enter(view, Dictionary(uniqueKeysWithValues: near.map { ($0, fabric.peerRegion(of: $0)) }))
         state.withLock {
             $0.present = (view.number, PeerSet(near))
             $0.relaying = relaying

@@ -11,9 +11,9 @@ extension GroupEngine {
     mutating func enter(_ part: GroupPart, in view: ClusterView, on fabric: any Fabric, isSuspended: Bool, rules: Rules)
     {
         precondition(active == nil, "a group must leave a view before it enters the next")
-        let mirrors = part.layout.members.map { fabric.mirror(of: $0.peer) }
+        let peerRegions = part.layout.members.map { fabric.peerRegion(of: $0.peer) }
         var core = OrderedMulticast(
-            layout: part.layout, region: fabric.region, mirrors: mirrors, delivery: delivery,
+            layout: part.layout, region: fabric.region, peerRegions: peerRegions, delivery: delivery,
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
         screen?.enter(part)

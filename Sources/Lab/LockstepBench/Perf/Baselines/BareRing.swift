@@ -15,7 +15,7 @@ struct BareRing {
     /// Messages that the ring holds.
     private let capacity: UInt64
     private let batch: UInt64
-    private let readers: [Mirror]
+    private let readers: [PeerRegion]
 
     init(_ words: BenchmarkWords, messageSize: Int) {
         self.words = words
@@ -24,7 +24,7 @@ struct BareRing {
         start = Int(words.get(.ringStart, of: 0))
         capacity = words.get(.ringSize, of: 0) / UInt64(stride)
         batch = max(1, capacity / 8)
-        readers = (1..<words.memory.count).map { words.fabric.mirror(of: Peer($0)) }
+        readers = (1..<words.memory.count).map { words.fabric.peerRegion(of: Peer($0)) }
     }
 
     /// Fills or reads the ring for a time.
@@ -71,7 +71,7 @@ struct BareRing {
 
     private func read(_ part: UInt64) -> Tally {
         var tally = Tally()
-        let writer = words.fabric.mirror(of: Peer(0))
+        let writer = words.fabric.peerRegion(of: Peer(0))
         let writtenWord = words.memory.offset(of: .written)
         let endedWord = words.memory.offset(of: .ended)
         let toWriter = PeerSet([Peer(0)])

@@ -42,7 +42,7 @@ struct BenchmarkMemory: Sendable {
     /// Returns the offset of a word.
     func offset(of word: Word) -> Int { base + word.rawValue * Word.stride }
 
-    /// Returns true if all initial members are in the view: a departed member's memory has no mirror.
+    /// Returns true if all initial members are in the view: a departed member's memory cannot be read.
     fileprivate func isComplete(in view: ClusterView) -> Bool {
         incarnations.isSubset(of: view.members.map(\.incarnation))
     }
@@ -88,7 +88,7 @@ struct BenchmarkWords {
 
     /// Reads a word of a member.
     func get(_ word: BenchmarkMemory.Word, of rank: Int) -> UInt64 {
-        fabric.mirror(of: Peer(rank)).loadAcquiring(memory.offset(of: word))
+        fabric.peerRegion(of: Peer(rank)).loadAcquiring(memory.offset(of: word))
     }
 
     /// True if the word of every member has reached a value.

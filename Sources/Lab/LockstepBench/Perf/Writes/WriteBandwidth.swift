@@ -36,12 +36,12 @@ struct WriteBandwidth {
 
     private func write(until deadline: Int64, _ part: UInt64) -> Tally {
         let consumed = words.memory.offset(of: .consumed)
-        let mirror = words.fabric.mirror(of: peer)
+        let peerRegion = words.fabric.peerRegion(of: peer)
         let first = words.get(.written, of: 0)
         var tally = Tally()
         var written = first
         while lockstep_monotonic_ns() < deadline {
-            words.yieldThenSleep { mirror.loadAcquiring(consumed) + slots >= written + batch }
+            words.yieldThenSleep { peerRegion.loadAcquiring(consumed) + slots >= written + batch }
             for _ in 0..<batch {
                 written += 1
                 tally.add(Tally(messages: 1, sum: fill(written)))
@@ -52,7 +52,7 @@ struct WriteBandwidth {
         }
         words.set(.ended, part)
         words.wake(other)
-        words.yieldThenSleep { mirror.loadAcquiring(consumed) == written }
+        words.yieldThenSleep { peerRegion.loadAcquiring(consumed) == written }
         return tally
     }
 
@@ -72,32 +72,32 @@ struct WriteBandwidth {
     private func read(_ part: UInt64) -> Tally {
         let writtenWord = words.memory.offset(of: .written)
         let endedWord = words.memory.offset(of: .ended)
-        let mirror = words.fabric.mirror(of: peer)
+        let peerRegion = words.fabric.peerRegion(of: peer)
         var consumed = words.get(.consumed, of: 1)
         var tally = Tally()
         while true {
             // Load the end mark first: if it is set, the count loaded next is complete.
-            let isOver = mirror.loadAcquiring(endedWord) >= part
-            let written = mirror.loadAcquiring(writtenWord)
+            let isOver = peerRegion.loadAcquiring(endedWord) >= part
+            let written = peerRegion.loadAcquiring(writtenWord)
             if consumed == written {
                 if isOver { return tally }
                 words.yieldThenSleep {
-                    mirror.loadAcquiring(writtenWord) != consumed || mirror.loadAcquiring(endedWord) >= part
+                    peerRegion.loadAcquiring(writtenWord) != consumed || peerRegion.loadAcquiring(endedWord) >= part
                 }
             }
             while consumed < written {
                 consumed += 1
-                tally.add(Tally(messages: 1, sum: sum(consumed, in: mirror)))
+                tally.add(Tally(messages: 1, sum: sum(consumed, in: peerRegion)))
             }
             words.set(.consumed, consumed)
             words.wake(other)
         }
     }
 
-    private func sum(_ number: UInt64, in mirror: Mirror) -> UInt64 {
+    private func sum(_ number: UInt64, in peerRegion: PeerRegion) -> UInt64 {
         let slot = slot(number)
-        guard setup.fabric == .sharedMemory else { return mirror.loadAcquiring(slot.upperBound - 8) }
-        let bytes = mirror.bytes(slot)
+        guard setup.fabric == .sharedMemory else { return peerRegion.loadAcquiring(slot.upperBound - 8) }
+        let bytes = peerRegion.bytes(slot)
         return Payload.sum(bytes, messageSize: bytes.count, stride: bytes.count)
     }
 

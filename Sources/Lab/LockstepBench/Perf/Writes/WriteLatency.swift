@@ -17,7 +17,7 @@ struct WriteLatency {
     private let place: Range<Int>
     private let waiting: Waiting
     private let other: PeerSet
-    private let mirror: Mirror
+    private let peerRegion: PeerRegion
 
     init(_ words: BenchmarkWords, _ place: Range<Int>, _ waiting: Waiting) {
         self.words = words
@@ -25,7 +25,7 @@ struct WriteLatency {
         self.waiting = waiting
         let peer = Peer(1 - words.memory.rank)
         other = PeerSet([peer])
-        mirror = words.fabric.mirror(of: peer)
+        peerRegion = words.fabric.peerRegion(of: peer)
     }
 
     /// Measures round trips for a time.
@@ -83,7 +83,7 @@ struct WriteLatency {
     /// True if all of a write has arrived. Words of one push have no order, but the last one seldom arrives first.
     private func has(_ number: UInt64) -> Bool {
         stride(from: place.upperBound - 8, through: place.lowerBound, by: -8).allSatisfy {
-            mirror.loadAcquiring($0) == number
+            peerRegion.loadAcquiring($0) == number
         }
     }
 

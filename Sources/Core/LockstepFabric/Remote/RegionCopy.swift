@@ -3,11 +3,11 @@ import CLockstep
 /// The local copy of a remote peer's region, in which a link stores the peer's pushes.
 ///
 /// The memory starts zeroed, like the peer's region, and takes space only where data has arrived.
-package final class MirrorMemory: Sendable {
+package final class RegionCopy: Sendable {
     /// The writable region; only the link writes it.
     package let region: Region
 
-    package var mirror: Mirror { region.mirror }
+    package var peerRegion: PeerRegion { region.peerRegion }
 
     /// - Parameter size: The size of the peer's region.
     package init(size: Int) throws(FabricError) {
@@ -25,5 +25,5 @@ package final class MirrorMemory: Sendable {
         region = Region(base: base, size: size)
     }
 
-    deinit { mirror.unmap() }
+    deinit { peerRegion.unmap() }
 }

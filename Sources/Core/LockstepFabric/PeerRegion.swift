@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// `@unchecked Sendable`: only its owner, elsewhere, changes the memory, and words are read whole.
 @usableFromInline
-package struct Mirror: @unchecked Sendable {
+package struct PeerRegion: @unchecked Sendable {
     @usableFromInline let base: UnsafeRawPointer
     @usableFromInline package let size: Int
 
@@ -23,13 +23,13 @@ package struct Mirror: @unchecked Sendable {
         return (base + offset).assumingMemoryBound(to: Atomic<UInt64>.self).pointee.load(ordering: .acquiring)
     }
 
-    /// Returns `count` bytes from `offset` on as a mirror of their own.
+    /// Returns `count` bytes from `offset` on as a region of their own.
     ///
     /// If `count` is a constant, loads at constant offsets of the part need no further check of their bounds.
     @inlinable @inline(__always)
-    package func part(at offset: Int, count: Int) -> Mirror {
+    package func part(at offset: Int, count: Int) -> PeerRegion {
         check(offset, count)
-        return Mirror(base: base + offset, size: count)
+        return PeerRegion(base: base + offset, size: count)
     }
 
     /// Returns bytes that a previously loaded counter vouches for.
@@ -72,6 +72,6 @@ package struct Mirror: @unchecked Sendable {
 
     @inlinable @inline(__always)
     func check(_ offset: Int, _ count: Int) {
-        precondition(offset >= 0 && count <= size &- offset, "an access must lie within the mirror")
+        precondition(offset >= 0 && count <= size &- offset, "an access must lie within the peer region")
     }
 }

@@ -1,26 +1,26 @@
 import CLockstep
 import Synchronization
 
-/// The registered memory for the mirrors of a node's peers.
+/// The registered memory for the copies of the peers' regions.
 ///
-/// Registering a mirror pins each of its pages, and releasing it takes long too. So the thread that drops a connection only
-/// returns the mirror to this pool, from which the next connection takes it.
-final class VerbsMirrorPool: Sendable {
+/// Registering a peer region pins each of its pages, and releasing it takes long too. So the thread that drops a connection only
+/// returns the peer region to this pool, from which the next connection takes it.
+final class VerbsRegionPool: Sendable {
     /// Memory in a protection domain of its own.
     struct Registration: Sendable {
-        let memory: MirrorMemory
+        let memory: RegionCopy
         let domain: VerbsHandle
         let handle: VerbsHandle
         let key: UInt32
     }
 
-    /// One connection's use of a mirror. The receiving queue pairs retain the lease, so a former peer cannot write a
-    /// mirror that is back in the pool.
+    /// One connection's use of a peer region. The receiving queue pairs retain the lease, so a former peer cannot write a
+    /// peer region that is back in the pool.
     final class Lease: Sendable {
         let registration: Registration
-        private let pool: VerbsMirrorPool
+        private let pool: VerbsRegionPool
 
-        fileprivate init(_ registration: Registration, from pool: VerbsMirrorPool) {
+        fileprivate init(_ registration: Registration, from pool: VerbsRegionPool) {
             self.registration = registration
             self.pool = pool
         }
@@ -50,7 +50,7 @@ final class VerbsMirrorPool: Sendable {
         try reserve(ownBytes)
     }
 
-    /// Returns a zeroed mirror. The call blocks for a time that grows with the size.
+    /// Returns a zeroed peer region. The call blocks for a time that grows with the size.
     func lease(size: Int) throws(FabricError) -> Lease {
         let spare = spares.withLock { spares in spares.lastIndex { $0.size == size }.map { spares.remove(at: $0) } }
         if let registration = spare?.registration {
@@ -59,7 +59,7 @@ final class VerbsMirrorPool: Sendable {
         }
         try reserve(size)
         do {
-            let memory = try MirrorMemory(size: size)
+            let memory = try RegionCopy(size: size)
             let domain = try VerbsHandle.domain(on: device)
             let (handle, keys) = try VerbsHandle.memory(memory.region, of: memory, in: domain, isWritable: true)
             return Lease(Registration(memory: memory, domain: domain, handle: handle, key: keys.remote), from: self)
@@ -69,9 +69,9 @@ final class VerbsMirrorPool: Sendable {
         }
     }
 
-    /// Unlocks and frees the mirrors that came back before a time of the monotonic clock.
+    /// Unlocks and frees the peer regions that came back before a time of the monotonic clock.
     func releaseSpares(returnedBefore time: Int64) {
-        // The mirrors are freed outside the lock, which pollers take too.
+        // The peer regions are freed outside the lock, which pollers take too.
         let expired = spares.withLock { spares in
             defer { spares.removeAll { $0.since < time } }
             return spares.filter { $0.since < time }
