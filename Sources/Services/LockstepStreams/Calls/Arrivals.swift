@@ -63,9 +63,7 @@ package final class Arrivals: Sendable {
         let watch = Watch(of: partitions.map(\.id), in: self, backlog: backlog)
         var streams: [Int: Set<Int>] = [:]
         for partition in partitions where PartitionRouter.absence(of: partition, in: topics) == nil {
-            guard let home = topics[partition.topic]?.homes[partition.id.index], home != Topic.formerGroup else {
-                continue
-            }
+            guard let home = topics[partition.topic]?.homes[partition.id.index] else { continue }
             streams[home, default: []].insert(partition.id.stream)
         }
         for (index, numbers) in streams {

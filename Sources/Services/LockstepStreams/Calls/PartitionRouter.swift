@@ -139,7 +139,6 @@ final class PartitionRouter: Sendable {
     private nonisolated(nonsending) func send(
         _ part: Part, of partitions: [PartitionAddress], within timeout: Duration?, _ call: Call
     ) async throws -> [PartitionResult] {
-        guard part.shard != Topic.formerGroup else { throw Retry.later }
         var handle = try await shard(part.shard)
         if let timeout { handle = handle.within(timeout) }
         do {

@@ -76,8 +76,8 @@ extension Streams {
         }
     }
 
-    /// Returns the replicas of a shard, as this node knows them; nil for the group of version 0.1.0.
-    package func placement(ofShard index: Int) async throws -> GroupStatus.Placement? {
-        index == Topic.formerGroup ? nil : try await router.shard(index).group.status().placement
+    /// Returns the replicas of a shard, as this node knows them.
+    package func placement(ofShard index: Int) async throws -> GroupStatus.Placement {
+        try await router.shard(index).group.status().placement
     }
 }

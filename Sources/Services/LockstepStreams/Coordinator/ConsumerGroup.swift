@@ -145,8 +145,6 @@ package struct ConsumerGroup: Codable, Sendable {
     var lastUse: Int?
     /// True once a Swift consumer has joined. Such a group never expires, because its consumers would repeat or skip records unnoticed.
     private(set) var isKept: Bool?
-    /// The timer of a group of version 0.1.0.
-    var alarm = Alarm()
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
 
@@ -164,10 +162,10 @@ package struct ConsumerGroup: Codable, Sendable {
     }
 
     /// Lets a member join, and returns the first generation that can be the answer to that member.
-    mutating func join(_ joiner: Member, at now: Int, bytesMax: Int = memberBytesMax) throws(StreamError) -> Int {
+    mutating func join(_ joiner: Member, at now: Int) throws(StreamError) -> Int {
         if joiner.isNew != true { try checkInstance(joiner.instance, of: joiner.id) }
         let knownIndex = index(ofInstance: joiner.instance) ?? members.firstIndex { $0.id == joiner.id }
-        try checkAdmission(of: joiner, at: knownIndex, bytesMax: bytesMax, now: now)
+        try checkAdmission(of: joiner, at: knownIndex, now: now)
         if let knownIndex, inheritsAssignment(joiner, from: members[knownIndex]) {
             let former = exchange(&members[knownIndex], with: joiner)
             members[knownIndex].assignment = former.assignment
@@ -203,7 +201,7 @@ package struct ConsumerGroup: Codable, Sendable {
         return phase == .stable && joiner.id != former.id && isAlike && joiner.topics == former.topics
     }
 
-    private func checkAdmission(of joiner: Member, at knownIndex: Int?, bytesMax: Int, now: Int) throws(StreamError) {
+    private func checkAdmission(of joiner: Member, at knownIndex: Int?, now: Int) throws(StreamError) {
         guard Self.sessionTimeouts.contains(joiner.sessionTimeout) else { throw .invalidSessionTimeout }
         // The ID of a member that was removed for its silence is older than its session timeout.
         guard knownIndex != nil || Self.isIssued(joiner.id, after: now - joiner.sessionTimeout) else {
@@ -216,8 +214,8 @@ package struct ConsumerGroup: Codable, Sendable {
         guard others.count < Self.membersMax else {
             throw .limitReached("members of a consumer group", limit: Self.membersMax)
         }
-        guard joiner.subscriptionBytes <= bytesMax else {
-            throw .limitReached("bytes of a subscription", limit: bytesMax)
+        guard joiner.subscriptionBytes <= Self.memberBytesMax else {
+            throw .limitReached("bytes of a subscription", limit: Self.memberBytesMax)
         }
         guard others.reduce(joiner.subscriptionBytes, { $0 + $1.subscriptionBytes }) <= Self.groupBytesMax else {
             throw .limitReached("bytes of a group's subscriptions", limit: Self.groupBytesMax)
@@ -388,12 +386,6 @@ package struct ConsumerGroup: Codable, Sendable {
         guard history != self.history else { return }
         self.history = history
         removeMembers(at: now)
-    }
-
-    /// Gives the members of a group of version 0.1.0 their whole time again, after an outage in which no heartbeat could arrive.
-    mutating func extendDeadlines(at now: Int) {
-        for index in members.indices { members[index].deadline = now + members[index].sessionTimeout }
-        phaseDeadline = max(phaseDeadline, members.map(\.deadline).max() ?? 0)
     }
 
     private mutating func remove(_ ids: [String], at now: Int) {

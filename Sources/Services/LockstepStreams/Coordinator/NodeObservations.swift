@@ -9,8 +9,4 @@ final class NodeObservations: Sendable {
     let surveyedShards = Mutex<Set<Int>>([])
     /// The number of partitions that have yet to move.
     let misplacedCount = Atomic(0)
-    /// True if the node has found the group of version 0.1.0 at its start.
-    let hasFormerGroup: Bool
-
-    init(hasFormerGroup: Bool) { self.hasFormerGroup = hasFormerGroup }
 }

@@ -31,8 +31,6 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     private var nextTurn = 0
     /// The stamp of the last deletion. The first value is above the numbers that producers may have brought from Kafka.
     private var lastDeletion = 1 << 40
-    /// True if the topics have come from version 0.1.0; nil until the members have compared their directories.
-    private var isConverted: Bool? = nil
 
     /// The consumer groups that have members or positions.
     private var groups = ReplicatedSortedMap<String, ConsumerGroup>()
@@ -74,16 +72,14 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     // MARK: - Topics
 
     /// Returns the topics with some names, without the names that have no topic. For nil it returns all topics.
-    @Query distributed func describe(_ names: [String]?) throws -> Catalogue {
-        try checkConversion()
-        return Catalogue(revision: revision, topics: names?.compactMap { topics[$0] } ?? topics.map(\.value))
+    @Query distributed func describe(_ names: [String]?) -> Catalogue {
+        Catalogue(revision: revision, topics: names?.compactMap { topics[$0] } ?? topics.map(\.value))
     }
 
     /// Creates a topic. With `isTrial` the method makes all checks, and creates nothing.
     distributed func create(
         _ name: String, partitions count: Int, _ settings: TopicSettings, shardCount: Int, isTrial: Bool
     ) throws {
-        try checkConversion()
         guard topics[name] == nil else { throw StreamError.streamExists(name) }
         guard Topic.isValid(name) else { throw StreamError.invalidName(name) }
         guard topics.count < LogLimits.streamsMax else {
@@ -607,42 +603,6 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
 
     private func finishCall(_ id: EffectID) {
         if let key = lastCalls.removeValue(forKey: id) { actors[key]?.inFlight = 0 }
-    }
-
-    // MARK: - Conversion
-
-    /// Lets callers wait while the topics and the positions of version 0.1.0 would look absent.
-    private func checkConversion() throws(Retry) {
-        guard isConverted != nil else { throw .later }
-    }
-
-    @Query distributed func hasConverted() -> Bool? { isConverted }
-
-    @Query distributed func hasFormerGroup() -> Bool { observations.hasFormerGroup }
-
-    distributed func convert(positions: [GroupPosition]) {
-        for entry in positions where isConverted == nil { set(entry.position, for: entry.key) }
-    }
-
-    /// - Parameter state: Nil if there is nothing to convert.
-    distributed func convert(_ state: FormerState?) throws {
-        guard isConverted == nil else { return }
-        isConverted = state != nil
-        guard let state else { return }
-        for stream in state.streams
-        where (1...LogLimits.partitionsPerStreamMax).contains(stream.partitionCount) {
-            let homes = Array(repeating: Topic.formerGroup, count: stream.partitionCount)
-            save(
-                Topic(
-                    name: stream.name, number: stream.number, settings: try stream.retention.settings, homes: homes,
-                    firstTurn: nextTurn, lastEarlierProducer: nextStamp()))
-            nextTurn += homes.count
-            for (key, actor) in zip(state.actorKeys, state.actors) where key.stream == stream.number {
-                try addActor(
-                    key, to: stream.name, actor.callback,
-                    offsets: Dictionary(uniqueKeysWithValues: zip(0..., actor.offsets)))
-            }
-        }
     }
 
     // MARK: - Monitoring

@@ -12,9 +12,6 @@ package struct Topic: Codable, Sendable {
         let stamp: Int
     }
 
-    /// The home of a partition that is still in the group of version 0.1.0.
-    static let formerGroup = -1
-
     package let name: String
     /// The identity of the stream. A later stream of the same name has another number.
     let number: Int

@@ -10,8 +10,6 @@ public struct Gap: Codable, Sendable, Hashable {
         case tombstonesExpired
         /// The value is not of the reader's type. A reader of `[UInt8]` can read it.
         case undecodable
-        /// Version 0.1.0 could not read compressed records. Only a call of an actor that this version has left can have this reason.
-        case compressed
     }
 
     /// The index of the partition.

@@ -22,8 +22,7 @@ extension Node {
             return options
         }
         let coordinatorOptions = allowing(
-            "abort", "addPositions", "apply", "cancelMove", "catchUp", "commit", "configure", "convert", "delete",
-            "deleteGroup",
+            "abort", "addPositions", "apply", "cancelMove", "catchUp", "commit", "configure", "delete", "deleteGroup",
             "deletePositions", "discard", "endMove", "expire", "forget", "initialize", "join", "leave", "newMember",
             "newProducer", "removeActor", "removeIfIdle", "sync")
         let sharded = try await host(
@@ -31,20 +30,12 @@ extension Node {
             placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone,
             options: allowing("adopt", "clean", "discard", "drop", "follow", "removeRecords", "trim", "write")
         ) { StreamShard(actorSystem: $0) }
-        let hostFormer = { @Sendable [options = allowing("delete", "discard", "dropCopied", "freeze", "trim")] in
-            try await self.host(GroupID(name), options: options) { StreamLog(actorSystem: $0) }
-        }
-        // Only after it has hosted a group does the node know which groups were deleted.
-        let former = begunDurableGroups.contains(name) ? try await hostFormer() : nil
-        let observations = NodeObservations(hasFormerGroup: former != nil)
+        let observations = NodeObservations()
         let coordinator = try await host(Streams.coordinatorGroup(of: name), options: coordinatorOptions) {
             StreamCoordinator(actorSystem: $0, observations)
         }
         let streams = Streams(name, PartitionRouter(coordinator, sharded.shards), replicaCount: replicas, on: self)
-        let conversion = Conversion(of: former, to: streams, on: self, hostFormer)
-        Task.detached {
-            await Maintenance(streams: streams, node: self, observations: observations, conversion: conversion).run()
-        }
+        Task.detached { await Maintenance(streams: streams, node: self, observations: observations).run() }
         return streams
     }
 }

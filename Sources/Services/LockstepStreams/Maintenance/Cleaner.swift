@@ -69,8 +69,7 @@ struct Cleaner {
                 // The last batch stays, if need be without records, so that a reader reaches the end.
                 let isLast = batch.endOffset == end
                 if batch.isMarker, isLast { continue }
-                // A batch that version 0.1.0 has stored unchecked may not decode. It stays as it is.
-                guard let cleaned = try? batch.filter({ try isVisible && keeps(&$0) }) else { continue }
+                let cleaned = try batch.filter { try isVisible && keeps(&$0) }
                 if cleaned.recordCount == 0, !isLast {
                     range.replacements.append(.init(end: batch.endOffset, bytes: nil))
                 } else if cleaned.recordCount < batch.recordCount {

@@ -17,7 +17,6 @@ struct Maintenance {
     let streams: Streams
     let node: Node
     let observations: NodeObservations
-    let conversion: Conversion
 
     private var isLeading: Bool { streams.coordinator.group.isLedHere }
 
@@ -28,7 +27,6 @@ struct Maintenance {
             tasks.addTask { await finishTransactions() }
             tasks.addTask { await feedActors() }
             tasks.addTask { await movePartitions() }
-            tasks.addTask { await repeating { try await conversion.step() } }
             // One node compacts one partition at a time, which bounds the memory.
             tasks.addTask { await compact() }
             tasks.addTask { await observeTopics() }
@@ -139,7 +137,7 @@ struct Maintenance {
             guard isLeading, observations.misplacedCount.load(ordering: .relaxed) > 0 else { return }
             let shardCount = try await streams.router.shards.count
             if let lackOfRoom, lackOfRoom.shardCount == shardCount, .now < lackOfRoom.end { return }
-            for topic in try await streams.router.topics(nil).values where !topic.homes.contains(Topic.formerGroup) {
+            for topic in try await streams.router.topics(nil).values {
                 do {
                     for index in topic.misplaced(among: shardCount) {
                         try await PartitionMove(of: topic[index], in: streams).run()
@@ -164,8 +162,7 @@ struct Maintenance {
         var feeders: [ActorConsumer.Key: Task<Void, Never>] = [:]
         defer { for task in feeders.values { task.cancel() } }
         await repeating {
-            var keys = isLeading ? try await Set(streams.coordinator.actorKeys()) : []
-            if !keys.isEmpty { keys.subtract(try await conversion.busyActors()) }
+            let keys = isLeading ? try await Set(streams.coordinator.actorKeys()) : []
             for key in feeders.keys where !keys.contains(key) { feeders.removeValue(forKey: key)?.cancel() }
             for key in keys where feeders[key] == nil {
                 feeders[key] = Task { await repeating { try await ActorFeeder(key: key, streams: streams).run() } }

@@ -9,13 +9,10 @@ struct PartitionMove {
 
     private let partition: PartitionAddress
     private let streams: Streams
-    private let former: StreamLog.Handle?
 
-    /// - Parameter former: The group of version 0.1.0, if that is the source.
-    init(of partition: PartitionAddress, in streams: Streams, former: StreamLog.Handle? = nil) {
+    init(of partition: PartitionAddress, in streams: Streams) {
         self.partition = partition
         self.streams = streams
-        self.former = former
     }
 
     func run() async throws {
@@ -24,27 +21,23 @@ struct PartitionMove {
         guard let move = topic.move else { return }
         let moving = PartitionTarget(id: topic[move.index].id, revision: topic.revision)
         let home = topic.homes[move.index]
-        let source = home == Topic.formerGroup ? nil : try await router.shard(home)
+        let source = try await router.shard(home)
         let target = try await router.shard(move.target)
-        try await source?.adopt([topic], asShard: home)
+        try await source.adopt([topic], asShard: home)
         try await target.adopt([topic], asShard: move.target)
 
-        if let source {
-            do {
-                try await copy(moving, from: source, to: target)
-            } catch let error as LockstepError where error.code == .overloaded {
-                // The shards then free the copy, and unseal the partition.
-                try await streams.coordinator.cancelMove(in: topic.name, revision: topic.revision)
-                throw error
-            }
-        } else {
-            try await convert(moving, to: target)
+        do {
+            try await copy(moving, from: source, to: target)
+        } catch let error as LockstepError where error.code == .overloaded {
+            // The shards then free the copy, and unseal the partition.
+            try await streams.coordinator.cancelMove(in: topic.name, revision: topic.revision)
+            throw error
         }
 
         let arrival = try await target.time()
         let moved = try await streams.coordinator.endMove(in: topic.name, revision: topic.revision, after: arrival)
         try await target.adopt([moved], asShard: move.target)
-        try await source?.adopt([moved], asShard: home)
+        try await source.adopt([moved], asShard: home)
     }
 
     private func copy(_ moving: PartitionTarget, from source: StreamShard.Handle, to target: StreamShard.Handle)
@@ -66,18 +59,6 @@ struct PartitionMove {
                 }
             }
             copy = try await source.copy(moving, after: offset)
-        }
-    }
-
-    private func convert(_ moving: PartitionTarget, to target: StreamShard.Handle) async throws {
-        guard let former else { throw Retry.later }
-        var next = try await target.receive(nil, of: moving)
-        while let offset = next {
-            let copy = try await former.copy(moving.id, after: offset)
-            next = try await target.receive(copy, of: moving)
-            let ends = try copy.batches.map { try RecordBatch($0.bytes).endOffset }
-            let taken = next ?? .max
-            try await former.dropCopied(ends.filter { $0 <= taken }.map { BatchKey(moving.id, end: $0) })
         }
     }
 }

@@ -28,7 +28,7 @@ struct Producer: Codable, Sendable {
         let count: Int
         /// The offset of the first record.
         let offset: Int
-        /// The ``Append/digest``; nil for a batch of a Kafka producer or of an earlier release.
+        /// The ``Append/digest``; nil for a batch of a Kafka producer.
         var digest: RecordDigest?
     }
 

@@ -169,7 +169,7 @@ package struct RecordBatch {
         return try codec.decompress(bytes[Self.headerBytes...])
     }
 
-    /// Calls `body` for each record. Only a batch that version 0.1.0 has stored unchecked can fail.
+    /// Calls `body` for each record. It cannot fail for a stored batch, which has passed its checks.
     func forEachEntry(_ body: (inout Entry) throws -> Void) throws(StreamError) {
         try forEachEntry(in: decodedRecords(), body)
     }
