@@ -178,7 +178,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         common.keyedStorage = .memory
         common.ringBytes = options.ringBytes ?? ShardDefaults.ringBytes
         var mapOptions = common
-        mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "letKeysOwnWork", "beginListingClients", "enroll"]
+        mapOptions.allowedAtMemoryLimit = ["begin", "beginSurvey", "beginListingClients", "enroll"]
         mapOptions.execution = .inline
         mapOptions.sends = true
         let map: ShardMap.Handle
@@ -223,14 +223,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         var failures = 0
         while true {
             do {
-                if try await map.groupCount() == 0 {
-                    try await map.letKeysOwnWork()
-                    try await map.begin(shards: firstCount)
-                }
+                if try await map.groupCount() == 0 { try await map.begin(shards: firstCount) }
                 let summary = try await map.summary()
                 try await groups.open(first: summary.groupCount)
                 if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map, groups).verify() }
-                if summary.keysOwnWork != true { try await map.letKeysOwnWork() }
                 if Replica.self is any ClientAware.Type { try await map.beginListingClients() }
                 failures = 0
                 // After a rejoining the map may be new or restored, so the steps above have to run again.

@@ -132,7 +132,7 @@ package struct ShardControl: Sendable {
     /// See ``Shards/resize(to:progress:)``.
     package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
-        // Entries that version 0.1.0 has left behind do not prevent a resize, which may be the way back to them.
+        // Entries that were left behind in another shard do not prevent a resize, which may be the way back to them.
         for report in try await survey().reports {
             if let damage = report.damage, case .undecodable = damage {
                 throw error(for: damage, in: report.shard)

@@ -21,8 +21,6 @@ distributed actor ShardMap: ClientAware {
         var isChecked = false
         /// The reason why the shards have stopped.
         var halt: String?
-        /// See ``Shard/State/keysOwnWork``.
-        var keysOwnWork: Bool?
     }
 
     private struct Survey: Codable, Sendable {
@@ -73,12 +71,6 @@ distributed actor ShardMap: ClientAware {
         try beginEpoch()
     }
 
-    /// Lets timers, calls and changes belong to their keys from now on, also in shards that version 0.1.0 has created.
-    distributed func letKeysOwnWork() throws {
-        guard exchange(&state.keysOwnWork, with: true) == nil else { return }
-        for shard in sent.indices { try send(.notice, to: shard) }
-    }
-
     @Query
     distributed func summary() -> Summary {
         var summary = state
@@ -108,9 +100,7 @@ distributed actor ShardMap: ClientAware {
 
     private func send(_ content: ShardMessage.Content, to shard: Int) throws {
         sent[shard] += 1
-        let message = ShardMessage(
-            from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content,
-            keysOwnWork: state.keysOwnWork)
+        let message = ShardMessage(from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content)
         try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.group.shard(shard))
     }
 
@@ -163,8 +153,7 @@ distributed actor ShardMap: ClientAware {
         let pause = Self.pauseMicroseconds(sources: Set(moves.map(\.from)).count, members: members)
         for (from, to, slots) in moves {
             ordersEver += 1
-            let order = MoveOrder(
-                number: ordersEver, from: from, to: to, slots: slots, pause: pause, checksEntries: true)
+            let order = MoveOrder(number: ordersEver, from: from, to: to, slots: slots, pause: pause)
             orders.append(order)
             survey.moving += slots
             try send(.move(order), to: from)

@@ -90,7 +90,7 @@ extension ShardUpdate {
     // MARK: - The target
 
     /// Adds the entries of a part to the maps, or keeps its piece. Returns the receipt for the part.
-    func takeEntries(of part: MovePart, from source: Int) -> PartReceipt? {
+    func takeEntries(of part: MovePart, from source: Int) -> PartReceipt {
         var all = shard.state.pieces.take()?.value ?? [:]
         defer { shard.state.pieces = all.isEmpty ? nil : Unhashed(all) }
         var pieces = all.removeValue(forKey: source) ?? []
@@ -109,7 +109,7 @@ extension ShardUpdate {
             let result = decoding.poll(inline: shard.tuning.worksInline, stretch: Self.decodingStretch) {
                 decoder(of: pieces, inMap: name)
             }
-            if result == nil { receipt?.pause = decoding.pause } else { receipt?.nextPiece?.isDecoded = true }
+            if result == nil { receipt.pause = decoding.pause } else { receipt.nextPiece?.isDecoded = true }
         case .finalPiece(let last):
             // Decoding again records the reason of a failure.
             let isAdded = insert(decoding.take() ?? nil)
@@ -146,7 +146,7 @@ extension MovePart {
 
     fileprivate var content: Content {
         guard pieceStart != nil, let last = entries.last else { return .wholeEntries }
-        guard receipt?.nextPiece != nil else { return .finalPiece(last) }
+        guard receipt.nextPiece != nil else { return .finalPiece(last) }
         return last.bytes.isEmpty ? .pollOfDecoding(map: last.name) : .piece(last.bytes)
     }
 }

@@ -57,7 +57,6 @@ extension ShardUpdate {
 
     /// Checks whether the entries of the first of some slots can move. It gets no further while a large slot is being checked.
     func checkMove(_ request: MoveCheck.Request) throws -> MoveCheck {
-        try checkEarlyWork()
         var answer = MoveCheck(unchecked: request.slots.clamped(to: Slot.all))
         if request.checkers?.contains(system.incarnation) == false, !visit(KeyedMapVisit(.check)).isOfService {
             answer.isDeclined = true
@@ -94,19 +93,6 @@ extension ShardUpdate {
         shard.moveWork.earlyCheck.discard()
         let isOfRequest = result.request.attempt == request.attempt && result.request.slots == request.slots
         return isOfRequest ? result.answer : pending
-    }
-
-    /// Throws while the shard has timers or calls that belong to no key. A key that had moved could not cancel such a timer, and its
-    /// later calls could pass such a call.
-    private func checkEarlyWork() throws(LockstepError) {
-        lazy var keyed = shard.keyedMethods
-        guard system.hasWork(before: shard.state.keysOwnWorkSince ?? .max, where: { keyed.contains($0) }) else {
-            return
-        }
-        throw LockstepError(
-            .unsupported,
-            "Shard \(index) of \"\(family)\" has timers or calls from Lockstep 0.1.0, which cannot move with their keys. Resize after they have run, or cancel the timers and set them again."
-        )
     }
 
     // MARK: - During a move
@@ -167,7 +153,6 @@ extension ShardUpdate {
 
     /// Returns true if the shard may give up the next slots of an order.
     func canMove(_ slots: Range<Int>, of order: MoveOrder) -> Bool {
-        guard order.checksEntries == true else { return true }
         // Without the hash, a resize that takes a multiple of the period would meet an obstacle in every attempt.
         if let period = shard.tuning.obstaclesOneIn, StableHash.mix(system.context.version, 0).isMultiple(of: period) {
             return false

@@ -14,7 +14,7 @@ extension ShardUpdate {
     /// Asks whether the target of an order answers. The source gives up no slot before that.
     private func sendEmptyPart(of order: MoveOrder) throws {
         var part = MovePart()
-        if usesReceipts(order) { part.receipt = receipt(for: [:], isLast: true) }
+        part.receipt = receipt(for: [:], isLast: true)
         try send(.part(part), to: order.to)
     }
 
@@ -27,12 +27,10 @@ extension ShardUpdate {
         return receipt
     }
 
-    /// Returns false for an order of version 0.1.0, whose source has removed the entries of a part when it sent the part.
-    private func usesReceipts(_ order: MoveOrder) -> Bool { order.checksEntries == true && injectedBug != .ownParts }
-
     /// Removes the entries that the target has received, and goes on with the move.
     func follow(_ receipt: PartReceipt) throws {
         guard !shard.state.orders.isEmpty else { return }
+        if injectedBug == .ownParts { return try noteReceipt() }
         shard.state.orders[0].nextSlots = receipt.nextSlots
         shard.state.orders[0].nextPiece = receipt.nextPiece
         shard.state.orders[0].check = receipt.check
@@ -55,7 +53,7 @@ extension ShardUpdate {
     }
 
     /// Sends the next part, after the order's pause unless calls wait for that part.
-    func noteReceipt() throws {
+    private func noteReceipt() throws {
         guard let order = shard.state.orders.first, !order.slots.isEmpty, shard.state.leaving == nil else {
             return try sendNextPart()
         }
@@ -105,21 +103,18 @@ extension ShardUpdate {
         shard.state.leaving = part.slots
         part.forgottenChange = shard.work.changes.counters.forgotten
         if shard.moveWork.encoding.hasBegun { return addPiece(from: order.nextPiece, to: &part) }
-        var work = KeyedMapVisit(usesReceipts(order) ? .copy : .take, slots: [part.slots])
+        var work = KeyedMapVisit(injectedBug == .ownParts ? .take : .copy, slots: [part.slots])
         work.entriesLeft = shard.tuning.partEntries
         work.bytesLeft = Self.partBytes
-        if usesReceipts(order) { work.sizeLimit = .stopAbove(shard.tuning.inlineBytes) }
+        if injectedBug != .ownParts { work.sizeLimit = .stopAbove(shard.tuning.inlineBytes) }
         work = visit(work)
         let beginsWithLargeEntry = work.copied.isEmpty && !work.isComplete
         if beginsWithLargeEntry { return addPiece(from: order.nextPiece, to: &part) }
         part.entries = try outgoing(work.copied)
         part.isLast = work.isComplete
-        if usesReceipts(order) {
-            let counts = Dictionary(zip(part.entries.map(\.name), work.copiedCounts), uniquingKeysWith: +)
-            part.receipt = receipt(for: counts, isLast: part.isLast)
-        } else if part.isLast {
-            shard.state.leaving = nil
-        }
+        let counts = Dictionary(zip(part.entries.map(\.name), work.copiedCounts), uniquingKeysWith: +)
+        part.receipt = receipt(for: counts, isLast: part.isLast)
+        if injectedBug == .ownParts, part.isLast { shard.state.leaving = nil }
     }
 
     private func beginNextOrder() throws {
@@ -142,7 +137,7 @@ extension ShardUpdate {
     /// Confirms a part of a move, and adds its entries. After the last part, the calls that wait for its slots run.
     func take(_ part: MovePart, from source: Int) throws {
         let receipt = takeEntries(of: part, from: source)
-        try send(receipt.map { .received($0) } ?? .receipt, to: source)
+        try send(.received(receipt), to: source)
         guard !part.slots.isEmpty else { return }
         if let holds = part.holds {
             shard.state.pointers.assign(part.slots, to: index)

@@ -46,11 +46,6 @@ public final class Shard {
         var halt: String?
         /// Nil unless the map lists the clients.
         var endedClients: EndedClients?
-        /// The version from which timers, calls and changes belong to their keys. The logs of Lockstep 0.1.0 must be replayed without
-        /// that, as they have happened.
-        var keysOwnWorkSince: UInt64?
-        /// True from ``keysOwnWorkSince`` on, and nil before.
-        var keysOwnWork: Bool? { keysOwnWorkSince.map { _ in true } }
     }
 
     /// The state of a shard that was read from a snapshot.

@@ -65,9 +65,6 @@ struct MoveOrder: Codable, Sendable {
     var slots: [Range<Int>]
     /// The microseconds that the source waits before it gives up further slots, so that calls find the pollers free.
     let pause: Int
-    /// True if the source stops before a slot with an entry that cannot travel. Nil in the logs of version 0.1.0, whose moves must
-    /// be replayed as they have happened.
-    var checksEntries: Bool?
     /// The slots that the source gives up next, by the last ``PartReceipt``.
     var nextSlots: Range<Int>?
     /// The piece that the source sends next, by the same receipt.
@@ -128,8 +125,8 @@ struct MovePart: Codable, Sendable {
     var isLast = false
     /// The offset of the bytes in the last element of ``entries``; nil unless they are a piece of a ``LargeEntry``.
     var pieceStart: Int?
-    /// The receipt that the target sends back. Nil in the moves of version 0.1.0.
-    var receipt: PartReceipt?
+    /// The receipt that the target sends back.
+    var receipt = PartReceipt(entryCounts: [:], isLast: false)
     /// The source's ``KeyChangeLog/Counters/forgotten``.
     var forgottenChange: UInt64?
 }
@@ -170,8 +167,7 @@ struct ShardMessage: Codable, Sendable {
         /// Unlocks some slots, which run their parts or the given replacements.
         case commit(slots: [Int], SlotBytes)
         case part(MovePart)
-        /// Confirms a part that has no ``MovePart/receipt``.
-        case receipt
+        /// Confirms a part.
         case received(PartReceipt)
         /// Asks a shard to compare its count of the messages to the sender with the sender's count, and to answer.
         case ping(survey: Int, received: Int)
@@ -185,8 +181,6 @@ struct ShardMessage: Codable, Sendable {
         case follow(call: UInt64, follower: UInt64)
         /// Ends one wait of a call of the receiver.
         case release(call: UInt64)
-        /// Only carries ``ShardMessage/keysOwnWork``.
-        case notice
         /// Names all clients that have ended so far, by their numbers in the ``ClientRoster``.
         case formerClients([Range<UInt64>])
         case clientEnded(SessionKey)
@@ -200,8 +194,6 @@ struct ShardMessage: Codable, Sendable {
     let content: Content
     /// The level that the receiver's group needs to understand the content; nil for any level.
     var level: Int?
-    /// The sender's ``Shard/State/keysOwnWork``, which the receiver adopts.
-    var keysOwnWork: Bool?
 
     /// The lent and the moved entries that travel in the message.
     var entries: [MapEntries] {

@@ -124,7 +124,7 @@ extension ShardUpdate {
     ///
     /// The calls of timers and of groups keep their slots, because only the queues keep these calls in order.
     func releaseSlots(of transaction: inout CrossShardTransaction, _ released: inout Deque<Int>) throws {
-        guard case .ticket = transaction.caller, shard.state.keysOwnWork == true else { return }
+        guard case .ticket = transaction.caller else { return }
         if let locked = transaction.split?.value.reports.keys.sorted() {
             try unlock(locked, &released)
             transaction.split?.value.reports = [:]
@@ -154,7 +154,7 @@ extension ShardUpdate {
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
     private func run(_ transaction: inout CrossShardTransaction) -> EncodedOutcome {
         let context = system.context
-        if shard.state.keysOwnWork == true { system.context.assume(transaction.context?.value) }
+        system.context.assume(transaction.context?.value)
         defer { system.context.restoreCaller(of: context) }
         // A full outbox must not refuse a timer that has waited for its keys.
         let origin = system.origin

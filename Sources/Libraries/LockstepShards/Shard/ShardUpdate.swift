@@ -96,7 +96,6 @@ struct ShardUpdate {
         let sequence = shard.state.sent[target, default: 0] + 1
         var message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
         message.level = level(of: message.entries)
-        message.keysOwnWork = shard.state.keysOwnWork
         try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
         shard.state.sent[target] = sequence
     }
@@ -105,9 +104,6 @@ struct ShardUpdate {
     var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
 
     func receive(_ message: ShardMessage) throws {
-        if message.keysOwnWork == true, shard.state.keysOwnWork == nil {
-            shard.state.keysOwnWorkSince = system.context.version
-        }
         if case .begin(let layout) = message.content, message.epoch > shard.state.epoch {
             return try begin(message.epoch, layout)
         }
@@ -138,7 +134,7 @@ struct ShardUpdate {
         case .clientEnded(let client):
             shard.state.endedClients?.insert(client)
             if system.skipError == nil { (instance as? any ClientAware)?.note(ended: client) }
-        case _ where shard.state.halt != nil, .begin, .notice: break
+        case _ where shard.state.halt != nil, .begin: break
         case .visit(let transaction): try carry(transaction)
         case .back(let loan): try takeBack(loan)
         case .outcome(let ticket, let outcome, let loan):
@@ -148,7 +144,6 @@ struct ShardUpdate {
         case .prepared(let ticket, let count, let reports): try notePrepared(ticket, slots: count, reports)
         case .commit(let slots, let replacements): try commit(slots, replacing: replacements)
         case .part(let part): try take(part, from: message.from)
-        case .receipt: try noteReceipt()
         case .received(let receipt): try follow(receipt)
         case .move(let order): try begin(order)
         case .follow(let call, let follower):
@@ -164,8 +159,7 @@ struct ShardUpdate {
         let former = shard.state
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
-            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting,
-            keysOwnWorkSince: former.keysOwnWorkSince)
+            lastTicket: former.lastTicket, unreadable: former.unreadable, conflicting: former.conflicting)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
         shard.moveWork = MoveWork()
         shard.work.timers.renewAlarms()

@@ -3,7 +3,8 @@ extension Shard: EffectOwner {
     var owners: WorkOwners? {
         get throws {
             if let actors { return try actors.runningOwner }
-            guard state.keysOwnWork == true else { return nil }
+            // Before its first epoch, the shard does not know its slots.
+            guard state.epoch > 0 else { return nil }
             return scope.owners.map { WorkOwners(keys: $0) }
         }
     }

@@ -181,11 +181,6 @@ struct Outbox {
 
     // MARK: - As state of the replica
 
-    /// Returns true if the actor has left a call before a version that is still pending.
-    func hasCall(before version: UInt64) -> Bool {
-        calls.values.contains { $0.prefix { $0.place.version < version }.contains { !$0.isOfRuntime } }
-    }
-
     /// Visits the pending calls of each target.
     func forEachTarget(_ body: (GroupID, [Call]) throws -> Void) rethrows {
         for (target, queue) in calls { try body(target, Array(queue)) }

@@ -42,13 +42,6 @@ struct Timers {
     /// The pending timers, in no order.
     var all: some Sequence<Timer> { pending.values.values }
 
-    /// Returns true if a timer from before a version calls one of some methods. It takes linear time.
-    func contains(before version: UInt64, where isMeant: (_ method: UInt32) -> Bool) -> Bool {
-        pending.values.contains { place, timer in
-            place.version < version && timer.call.withUnsafeBytes { CallHeader($0).map { isMeant($0.method) } == true }
-        }
-    }
-
     /// The due time of the first timer, on the clock of the updates. It takes linear time to find.
     var earliest: Timestamp? { pending.values.values.lazy.map(\.due).min() }
 

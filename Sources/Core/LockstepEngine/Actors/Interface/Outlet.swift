@@ -95,11 +95,6 @@ extension LockstepSystem {
 
     // MARK: - For shards
 
-    /// Returns true if the group has a call, or a timer of one of some methods, from before a version.
-    package func hasWork(before version: UInt64, where isMeant: (_ method: UInt32) -> Bool) -> Bool {
-        withEffects { $0.outbox.hasCall(before: version) || $0.timers.contains(before: version, where: isMeant) }
-    }
-
     /// Puts a call of an ``EffectOwner`` into the outbox, and returns its identifier there.
     package func add(callOfKeys call: OutgoingCall) throws -> EffectID {
         try leave(call.call, to: Outbox.Target(group: call.group, type: call.type), isOfRuntime: false, isOfKeys: true)
