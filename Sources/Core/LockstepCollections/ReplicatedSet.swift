@@ -1,4 +1,3 @@
-import FoundationEssentials
 import LockstepBase
 
 /// A set for large replicated state. Snapshots, audits and state transfers never make an update copy it whole.
@@ -147,8 +146,7 @@ extension ReplicatedSet: StateCollection {
     /// Reads one element of a snapshot and adds it. Returns false if it was already present.
     @inlinable
     public mutating func add(from reader: inout WireReader) throws -> Bool {
-        // A snapshot of Lockstep 0.1 may have several forms of one decimal number.
-        entries.insert(true, for: HashedKey(try reader.read(Element.self))) || Element.self == Decimal.self
+        entries.insert(true, for: HashedKey(try reader.read(Element.self)))
     }
 
     /// Encodes the elements as an array does.

@@ -81,19 +81,6 @@ enum References {
         @Keyed(by: "name") @Query distributed func itself(at name: String) -> Index { self }
         @Query distributed func count() -> Int { tallies.count }
     }
-
-    /// An actor as Lockstep 0.1.0 has stored it.
-    enum Former {
-        struct GroupReference: Codable, Sendable { let group: GroupID }
-
-        @Replicated
-        distributed actor Tally {
-            private var sum = 0
-            private var peer: GroupReference?
-
-            distributed func meet(_ other: GroupReference) { peer = other }
-        }
-    }
 }
 
 extension Node {
@@ -196,16 +183,12 @@ struct ReferenceTests {
         #expect(core == nil)
     }
 
-    @Test(
-        "A group reference of Lockstep 0.1.0 is read as a reference, from a snapshot and from the log",
-        arguments: [true, false])
+    @Test("A stored reference works after a restart, from a snapshot and from the log", arguments: [true, false])
     func stored(takesSnapshot: Bool) async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in
-            let former = try await cluster["a"].host("one", options: GroupOptions(durability: .everyMember)) {
-                References.Former.Tally(actorSystem: $0)
-            }
-            try await former.meet(.init(group: "two"))
-            if takesSnapshot { try await former.group.takeSnapshot() }
+            let first = try await cluster["a"].hostTally("one")
+            try await first.meet(.resolve(id: "two", using: cluster["a"].actorSystem))
+            if takesSnapshot { try await first.group.takeSnapshot() }
             try await cluster.restart()
             let one = try await cluster["a"].hostTally("one")
             let two = try await cluster["a"].hostTally("two")
@@ -213,8 +196,6 @@ struct ReferenceTests {
             try await two.group.wait(until: { $0.total == 3 })
             let peer = try #require(try await one.knownPeer())
             #expect(try await peer.add(1) == 4)
-            #expect(
-                try WireWriter.bytes(of: peer) == WireWriter.bytes(of: References.Former.GroupReference(group: "two")))
         }
     }
 

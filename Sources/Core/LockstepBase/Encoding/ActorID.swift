@@ -23,7 +23,6 @@ public struct ActorID: Hashable, Sendable, Codable, ExpressibleByStringInterpola
         }
     }
 
-    // Without a key, the encoding is that of `GroupReference` in the snapshots and logs of Lockstep 0.1.0.
     private enum CodingKeys: CodingKey { case group, key }
 
     /// Names a group or a sharded actor, which need not exist yet.

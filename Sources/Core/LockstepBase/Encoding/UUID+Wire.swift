@@ -4,7 +4,7 @@ extension UUID: WireCodable {
     /// Writes the text form in uppercase, as `Codable` does.
     public func write(to writer: inout WireWriter) { withText(isUppercase: true) { writer.writeString($0) } }
 
-    /// Reads the text form in either case, or the two numbers of the type `UniqueID` of Lockstep 0.1.
+    /// Reads the text form in either case.
     public init(wire reader: inout WireReader) throws {
         let start = reader.offset
         switch try reader.readPresentHead() {
@@ -13,13 +13,6 @@ extension UUID: WireCodable {
                 throw WireError.unexpected(offset: start, found: "another String", expected: "a UUID")
             }
             self = id
-        case .map:
-            reader.offset = start
-            var fields = try reader.readFields()
-            let low: UInt64 = try fields.read("low", from: &reader)
-            let high: UInt64 = try fields.read("high", from: &reader)
-            try fields.finish(&reader)
-            self.init(high: high, low: low)
         case let head: throw reader.unexpected(head, expected: "a UUID", at: start)
         }
     }

@@ -20,8 +20,6 @@ package struct KeyedMapNames: Sendable, Hashable, Codable {
     let current: String
     /// The earlier names, the oldest first.
     package let former: [Former]
-    /// True if a `UUID` key has the slot of its text; nil in a schema from the time when a program had to declare such keys itself.
-    var placesUUIDsByText: Bool? = true
 
     package init(_ current: String, former: [Former]) {
         self.current = current

@@ -43,7 +43,7 @@ extension ActorSchema {
     package func difference(fromDisk former: ActorSchema, isPredecessor: Bool = true) -> String? {
         // A member may roll back until the group's level has risen, and no call has had a new case until then.
         let rules = TypeComparison.Rules(
-            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true, readsUniqueIDs: true,
+            allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true,
             refusesRenamedFields: isPredecessor)
         return difference(from: former, here: "this release", there: "the disk", rules)
             ?? StateUpgrade.loss(reading: former, by: self)
@@ -100,13 +100,12 @@ extension ActorSchema {
     private func movedKeys(from other: ActorSchema, here: String, there: String, _ rules: TypeComparison.Rules)
         -> String?
     {
-        var rules = rules
-        rules.readsUniqueIDs = false
         var types = TypeComparison(self, other, here: here, there: there, rules)
         for name in (keyedMaps ?? []).flatMap(\.all) {
             guard let key = keyType(ofMap: name), let same = other.keyType(ofMap: name) else { continue }
-            let isSameEncoding = types.difference(key.name, same.name, of: name) == nil
-            if isSameEncoding, key.isPlacedAsUUID == same.isPlacedAsUUID { continue }
+            let isSameEncoding = types.difference(key, same, of: name) == nil
+            let isPlacedAlike = (key == "UUID") == (same == "UUID")
+            if isSameEncoding, isPlacedAlike { continue }
             return """
                 the keys of property \(name) have other slots on \(here) than on \(there); use a key type of your own with the \
                 former encoding and the former `keyBytes`
@@ -116,14 +115,11 @@ extension ActorSchema {
     }
 
     /// Returns the type of the keys of a property; nil unless the property is a keyed map.
-    private func keyType(ofMap name: String) -> (name: String, isPlacedAsUUID: Bool)? {
-        let map = keyedMaps?.first { $0.all.contains(name) }
-        // The schemas of Lockstep 0.1 do not list their keyed maps.
-        let mayBeUnlisted = keyedMaps == nil && methods.contains { $0.keys != nil }
-        guard map != nil || mayBeUnlisted, let type = properties[map?.current ?? name],
+    private func keyType(ofMap name: String) -> String? {
+        guard let map = keyedMaps?.first(where: { $0.all.contains(name) }), let type = properties[map.current],
             case .dictionary(let key, _)? = types[type]
         else { return nil }
-        return (key, key == "UUID" && map?.placesUUIDsByText == true)
+        return key
     }
 }
 

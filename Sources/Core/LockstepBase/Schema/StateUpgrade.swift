@@ -51,22 +51,11 @@ package struct StateUpgrade {
 
     /// Logs, snapshots and messages may hold entries under each name that a keyed map has ever had.
     private var lostKeyedMap: String? {
-        guard let name = old.keyedNames.subtracting(new.keyedNames).min() ?? lostUnlistedMap else { return nil }
+        guard let name = old.keyedNames.subtracting(new.keyedNames).min() else { return nil }
         return """
             the entries of the keyed map "\(name)" on \(old.place) have no place on \(new.place); keep that `KeyedMap`, or \
             name it in `@Migrated(from:at:up:down:)` or `@Renamed(from:)`
             """
-    }
-
-    /// A schema of Lockstep 0.1.0 does not list its keyed maps, so any dictionary of a sharded actor may be one.
-    private var lostUnlistedMap: String? {
-        guard old.schema.keyedMaps == nil, old.schema.methods.contains(where: { $0.keys != nil }) else { return nil }
-        return old.properties.subtracting(new.schema.properties.keys).sorted().first { name in
-            guard let type = old.schema.properties[name], case .dictionary = old.schema.types[type] else {
-                return false
-            }
-            return true
-        }
     }
 
     /// A migration at the wrong level would not run, or would run on entries that are migrated already.

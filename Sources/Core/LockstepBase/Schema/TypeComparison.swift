@@ -6,8 +6,6 @@ struct TypeComparison {
         var allowsMoreCasesThere = false
         /// True if the other side, such as a disk, never reads the values of this side.
         var isOneWay = false
-        /// True if a `UUID` here may stand for a `UniqueID` there.
-        var readsUniqueIDs = false
         /// True if the two sides share a state, in which a renamed field would lose its value.
         var refusesRenamedFields = false
     }
@@ -56,7 +54,6 @@ struct TypeComparison {
     }
 
     private mutating func difference(_ type: String, _ other: String, at place: Place) -> String? {
-        if rules.readsUniqueIDs, types.isUUID(type), others.isUniqueID(other) { return nil }
         let type = types.withoutWrappers(type)
         let other = others.withoutWrappers(other)
         guard compared.insert(Pair(type: type, other: other)).inserted else { return nil }
@@ -157,26 +154,14 @@ struct TypeComparison {
 
 extension [String: TypeShape] {
     /// Returns the type that determines the encoding: the type itself, or the content of its transparent wrappers.
-    func withoutWrappers(_ type: String) -> String { unwrap(type, keeping: nil) }
-
-    private func unwrap(_ type: String, keeping kept: String?) -> String {
+    func withoutWrappers(_ type: String) -> String {
         var type = type
         // A schema that a peer sends may contain cycles.
         for _ in 0..<WireLimit.depth {
-            guard type != kept, case .single(let inner)? = self[type] else { break }
+            guard case .single(let inner)? = self[type] else { break }
             type = inner
         }
         return type
-    }
-
-    fileprivate func isUUID(_ type: String) -> Bool {
-        unwrap(type, keeping: "UUID") == "UUID" && self["UUID"] == .single("String")
-    }
-
-    /// Returns true for the type of the identifiers of Lockstep 0.1, whose encoding a `UUID` reads.
-    fileprivate func isUniqueID(_ type: String) -> Bool {
-        let halves = ["high", "low"].map { TypeShape.Field(name: $0, type: "UInt64") }
-        return withoutWrappers(type) == "UniqueID" && self["UniqueID"] == .fields(halves, isWhole: true)
     }
 
     fileprivate func isOptional(_ type: String) -> Bool {

@@ -3,16 +3,11 @@ import Testing
 
 @testable import LockstepBase
 
-/// A value as its own `encode(to:)` writes it, which is the form in the directories of Lockstep 0.1.
+/// A value as its own `encode(to:)` writes it.
 private struct ThroughCodable<Value: Encodable>: Encodable {
     let value: Value
 
     func encode(to encoder: any Encoder) throws { try value.encode(to: encoder) }
-}
-
-private struct UniqueID: Codable, Hashable {
-    let high: UInt64
-    let low: UInt64
 }
 
 private struct DecimalFields: Encodable {
@@ -37,8 +32,8 @@ struct FoundationValueTests {
         try WireReader.value(in: WireWriter.bytes(of: written))
     }
 
-    @Test("The values have the bytes that existing directories hold")
-    func keepTheirBytes() throws {
+    @Test("The values have the same bytes as through `Codable`")
+    func haveBytesOfCodable() throws {
         try expectBytesOfCodable((0..<100).map { _ in UUID() })
         try expectBytesOfCodable([Date(), .distantPast, .distantFuture])
         let numbers = [0, .nan, 100, .greatestFiniteMagnitude] + (1...100).map { Decimal(-7000) / Decimal($0) }
@@ -68,39 +63,20 @@ struct FoundationValueTests {
         }
     }
 
-    private func schema(of type: Any.Type, keyedMap: KeyedMapNames? = nil) -> ActorSchema {
+    private func schema(of type: Any.Type) -> ActorSchema {
         let describer = TypeDescriber()
         let properties = ["map": describer.describe(type)]
         var schema = ActorSchema(type: "Shop", methods: [], properties: properties, types: describer.shapes)
-        schema.keyedMaps = keyedMap.map { [$0] }
+        schema.keyedMaps = [KeyedMapNames("map", former: [])]
         return schema
     }
 
-    @Test("A stored `UniqueID` is read as the same UUID")
-    func readsUniqueIDs() throws {
-        let id = try read(UUID.self, from: UniqueID(high: 0x3F25_04E0_4F89_41D3, low: 0x9A0C_0305_E82C_3301))
-        #expect(id.uuidString == "3F2504E0-4F89-41D3-9A0C-0305E82C3301")
-        let disk = schema(of: [UniqueID: UniqueID?].self)
-        #expect(schema(of: [UUID: UUID?].self).difference(fromDisk: disk) == nil)
-        #expect(schema(of: [UUID: String?].self).difference(fromDisk: disk) != nil)
-        #expect(schema(of: [UUID: UUID?].self).difference(from: disk, here: "a", there: "b") != nil)
-    }
-
     @Test("A release is refused if its UUID keys would belong to other shards")
-    func refusesMovedKeys() throws {
-        struct FormerNames: Encodable {
-            var current = "map"
-            var former: [Int] = []
-        }
-        let former = try read(KeyedMapNames.self, from: FormerNames())
-        let present = KeyedMapNames("map", former: [])
-        let release = schema(of: [UUID: Int].self, keyedMap: present)
+    func refusesMovedKeys() {
+        let release = schema(of: [UUID: Int].self)
         #expect(release.difference(fromDisk: release) == nil)
-        for type in [[UUID: Int].self, [UniqueID: Int].self, [String: Int].self] as [Any.Type] {
-            #expect(release.difference(fromDisk: schema(of: type, keyedMap: former))?.contains("other slots") == true)
-        }
-        let values = schema(of: [String: UUID].self, keyedMap: present)
-        #expect(values.difference(fromDisk: schema(of: [String: UniqueID].self, keyedMap: former)) == nil)
+        #expect(release.difference(fromDisk: schema(of: [String: Int].self))?.contains("other slots") == true)
+        #expect(schema(of: [String: UUID].self).difference(fromDisk: schema(of: [String: String].self)) == nil)
     }
 
     @Test("A date becomes a timestamp and the same date again, and far dates stop at the bounds")
