@@ -93,12 +93,12 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
                 guard let known else { return try await look() }
                 while true {
                     switch try await changes.next() {
-                    case .change(.put(watch.shelf, let key, let bytes, let own), let cursor)?
+                    case .change(.put(watch.shelf, let key, let bytes, let version), let cursor)?
                     where cursor.version > known:
                         guard key.hasPrefix(watch.prefix) else { continue }
                         guard let bytes else { return .removed(key) }
                         return .set(
-                            key, Versioned(value: try WireReader.value(in: bytes), version: own ?? cursor.version))
+                            key, Versioned(value: try WireReader.value(in: bytes), version: version))
                     case .lagged?:
                         return try await look()
                     default:

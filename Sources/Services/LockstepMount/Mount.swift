@@ -331,7 +331,7 @@ package final class Mount: Sendable {
 
     // MARK: - Readers
 
-    /// Opens a reader. The reader may not cache a file that is being written, nor any file while a node runs an earlier release.
+    /// Opens a reader. The reader may not cache a file that is being written.
     private nonisolated(nonsending) func openForReading(
         _ file: UInt64, as handle: UInt64, for user: UInt32, wantsCache: Bool, in tree: FileTree.Handle
     ) async throws -> (attributes: FileAttributes, isCached: Bool) {
@@ -343,8 +343,6 @@ package final class Mount: Sendable {
             return (attributes, wantsCache)
         } catch let error as FileError where error.code == .busy {
             return (try await tree.openForReading(location, as: handle, for: user, .direct), false)
-        } catch let error as LockstepError where [.methodUnavailable, .schemaMismatch].contains(error.code) {
-            return (try await tree.open(location, as: handle, for: user, truncates: false), false)
         }
     }
 

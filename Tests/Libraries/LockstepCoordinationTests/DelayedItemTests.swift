@@ -49,7 +49,7 @@ struct DelayedItemTests {
         #expect(queue.items.map(\.number) == Array(0..<4000))
     }
 
-    @Test("Items are read from the arrays of earlier snapshots, and written as sorted arrays")
+    @Test("Items are read from an array in any order, and written as a sorted array")
     func itemsAreEncodedAsArrays() throws {
         let items = (UInt64(1)...3).map { ItemQueue.Item(number: $0, bytes: [7]) }
         let read: SortedItems = try WireReader.value(in: WireWriter.bytes(of: [items[2], items[0], items[1]]))

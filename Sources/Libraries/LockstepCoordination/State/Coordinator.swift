@@ -5,9 +5,7 @@ import LockstepCollections
 /// The replicated state of everything that tasks of a cluster hold or wait for, by its key.
 ///
 /// A withdrawal or a release of an unknown ticket does nothing. It may be sent twice, or after the grace of its owner has ended.
-///
-/// The rules that came with levels 2 and 3 depend on `context.level`, so that a log of an earlier level replays to the same state.
-@Replicated(level: 3)
+@Replicated
 distributed actor Coordinator: ViewAware, ClientAware {
     enum Change: Codable, Sendable, Equatable {
         /// These requests are granted, with a fencing token.
@@ -38,11 +36,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var dueItems = ReplicatedSortedMap<DueItem, String>()
     /// The one timer for all ``dueItems``; nil if there is no such item.
     private var dueTimer: EffectID?
-    /// The number of items that were paused at level 2, each with a timer of its own.
-    private var pauseCount = 0
 
-    /// The limit of ``pauseCount``. The rest of a group's 1,048,576 timers stays free for the graces of silent members.
-    private static let pausesMax = 1_000_000
     /// The most due items that one update requeues, because all other updates wait meanwhile.
     private static let resumedMax = 64
 
@@ -72,7 +66,6 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Returns the number of an item or a generation that the current update creates. Like a token, it grows across a restore.
     private func nextNumber() -> UInt64 {
-        guard context.level >= 2 else { return context.version }
         raiseTokenBaseIfNeeded()
         return token
     }
@@ -164,7 +157,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func arrive(_ key: String, parties: Int, breaks: Bool, ticket: Ticket) throws -> UInt64? {
         let found = gatherings[key] ?? Gathering(parties: parties, breaks: breaks)
         guard found.parties == parties else { throw LockstepError.differs(key, found.parties, parties) }
-        guard found.breaks == breaks || context.level < 2 else {
+        guard found.breaks == breaks else {
             throw LockstepError(
                 .differs, "\"\(key)\" is in use with another `departure`. Use one setting for one name on all members.")
         }
@@ -173,7 +166,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         guard let complete = gatherings[key], complete.isComplete else { return nil }
         gatherings[key] = nil
         let generation = nextNumber()
-        if context.level >= 2 { endings.add(.released(generation: generation), for: complete.arrived, at: context.now) }
+        endings.add(.released(generation: generation), for: complete.arrived, at: context.now)
         tell(complete.arrived.filter { $0.ticket != ticket }, token: generation)
         return generation
     }
@@ -206,7 +199,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         }
         assemblies[key] = found
         let all = assemblies[key]?.enter(Party(ticket: ticket, owner: context.owner)) ?? []
-        if context.level >= 2, !all.isEmpty { endings.add(.entered, for: all, at: context.now) }
+        if !all.isEmpty { endings.add(.entered, for: all, at: context.now) }
         tell(all.filter { $0.ticket != ticket })
         return all.isEmpty ? nil : context.version
     }
@@ -214,7 +207,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Marks a party of a double barrier as done. Returns nil if it must wait for others.
     distributed func end(_ key: String, began: Ticket, ticket: Ticket) -> UInt64? {
         // The caller was away while its round ended, and the next round may need it in order to begin.
-        if context.level >= 2, assemblies[key]?.isOpen == false { return context.version }
+        if assemblies[key]?.isOpen == false { return context.version }
         let party = Party(ticket: ticket, owner: context.owner)
         let all = assemblies[key]?.leave(began, as: party) ?? [party]
         tell(all.filter { $0.ticket != ticket })
@@ -282,11 +275,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         var item = ItemQueue.Item(number: nextNumber(), bytes: bytes, retries: retries)
         item.caller = ticket.map { Party(ticket: $0, owner: context.owner) }
         if delay > .zero {
-            if context.level >= 3 {
-                item.due = addDueItem(item.number, of: key, after: delay).time
-            } else {
-                try scheduleResume(of: item.number, in: key, after: delay)
-            }
+            item.due = addDueItem(item.number, of: key, after: delay).time
             queues[key, default: ItemQueue()].pause(item)
         } else {
             queues[key, default: ItemQueue()].offer(item)
@@ -313,32 +302,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for _ in 0..<Self.resumedMax {
             guard let (due, key) = dueItems.first, due.time <= context.now.nanoseconds else { break }
             dueItems[due] = nil
-            requeue(due.number, of: key)
+            queues[key]?.resume(due.number)
+            _ = handOut(key)
         }
         resetDueTimer()
-    }
-
-    /// Gives a paused item a timer of its own, as the levels 1 and 2 do.
-    private func scheduleResume(of item: UInt64, in key: String, after delay: Duration) throws {
-        guard pauseCount < Self.pausesMax else {
-            throw LockstepError(
-                .overloaded,
-                "The queues have \(pauseCount) delayed items, which is the limit. Add the item to \"\(key)\" when some are due."
-            )
-        }
-        try checkingLimits { after(delay).resume(item, of: key) }
-        if context.level >= 2 { pauseCount += 1 }
-    }
-
-    /// Requeues a paused item that is due, unless it was removed meanwhile.
-    distributed func resume(_ item: UInt64, of key: String) {
-        pauseCount = Swift.max(0, pauseCount - 1)
-        requeue(item, of: key)
-    }
-
-    private func requeue(_ item: UInt64, of key: String) {
-        queues[key]?.resume(item)
-        _ = handOut(key)
     }
 
     /// Asks for an item. Returns its number, or nil if the caller must wait.
@@ -371,7 +338,6 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Moves the outcomes for former incarnations to ``endings``. Their nodes may come back for them, or never.
     private func setAsideOutcomes(of key: String) {
-        guard context.level >= 2 else { return }
         // A member declares its grace before its first request, and the view without that member removes the entry.
         let declared = graces
         let outcomes = queues[key]?.takeOutcomes { party in
@@ -384,12 +350,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Notes that a consumer has failed.
     distributed func fail(_ key: String, ticket: Ticket, because reason: String) {
         switch queues[key]?.fail(ticket, because: reason) {
-        case .paused(let item, let pause) where context.level >= 3:
+        case .paused(let item, let pause):
             let due = addDueItem(item, of: key, after: pause)
             queues[key]?.setDue(due)
-        case .paused(let item, let pause):
-            // If there is no room for another timer, the item is retried at once.
-            if (try? scheduleResume(of: item, in: key, after: pause)) == nil { requeue(item, of: key) }
         case .dead(let caller): tellOutcome(to: caller, of: key)
         case nil: break
         }
@@ -424,19 +387,14 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Lets a dead item be tried again. Returns false if there is no such item.
     distributed func retry(_ item: UInt64, of key: String) -> Bool {
         guard queues[key]?.isDead(item) == true else { return false }
-        revive(item, of: key)
-        return true
-    }
-
-    /// Requeues a dead item. It is an update of its own, because logs of level 1 call it.
-    distributed func revive(_ item: UInt64, of key: String) {
         queues[key]?.revive(item)
         _ = handOut(key)
+        return true
     }
 
     distributed func discard(_ item: UInt64, of key: String) -> Bool {
         defer { forgetQueueIfUnused(key) }
-        if context.level >= 2 { tellOutcome(to: queues[key]?.endWait(forRemoved: item), of: key) }
+        tellOutcome(to: queues[key]?.endWait(forRemoved: item), of: key)
         if let time = queues[key]?.paused[item]?.due { removeDueItem(DueItem(time: time, number: item)) }
         return queues[key]?.discard(item) ?? false
     }
@@ -477,7 +435,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Removes all holds and waiting requests of members that fell silent.
     distributed func release(_ members: [UInt64]) {
-        takeBack(from: members.map { .member($0) }, keepsCallers: context.level >= 2)
+        takeBack(from: members.map { .member($0) }, keepsCallers: true)
     }
 
     /// - Parameter keepsCallers: True if the owners may come back for the results of the items that they have added.
@@ -496,8 +454,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     }
 }
 
-// The macro does not see the timer in an extension. Otherwise the updates of queues would be refused in a group that has reached the limit
-// of timers at level 1, and its log would replay to another state.
+// The macro does not see the timer in an extension. So the limit of timers refuses no update of a queue, which only replaces one timer.
 extension Coordinator {
     /// Sets ``dueTimer`` for the first of ``dueItems``.
     private func resetDueTimer() {

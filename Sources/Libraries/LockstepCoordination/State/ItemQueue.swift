@@ -15,7 +15,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
         var attempts: Int = 0
         /// The last failure, in words.
         var failure: String?
-        /// The ``DueItem/time`` of a paused item; nil if the item has a timer of its own, as before level 3.
+        /// The ``DueItem/time`` of a paused item; nil for any other item.
         var due: Int64?
     }
 

@@ -3,11 +3,11 @@ import Lockstep
 import LockstepCollections
 
 /// The replicated values of a cluster: counters, and entries with versions.
-@Replicated(level: 2)
+@Replicated
 distributed actor Store {
     enum Change: Codable, Sendable, Equatable {
-        /// An entry has another value, or none. A release of level 1 sends no version, because it uses that of the update.
-        case put(shelf: String, key: String, [UInt8]?, version: UInt64?)
+        /// An entry has another value, or none.
+        case put(shelf: String, key: String, [UInt8]?, version: UInt64)
         case said(topic: String, [UInt8])
     }
 
@@ -65,8 +65,7 @@ distributed actor Store {
     }
 
     private func nextVersion() -> UInt64 {
-        // The conditional writes in a log of level 1 name versions without a base, and must replay to the same results.
-        if context.level >= 2, versionBase == 0 || baseHistory != context.history {
+        if versionBase == 0 || baseHistory != context.history {
             versionBase = max(versionBase, context.timeBase)
             baseHistory = context.history
         }

@@ -6,7 +6,6 @@ extension UpdateContext {
     /// Each history adds such a base to its versions. The sums exceed those of former histories, whose versions may repeat.
     var timeBase: UInt64 {
         let time = UInt64(max(now.nanoseconds, 0)) / 1000
-        // A log that records no history has given out its tokens from the time itself, and must replay to the same.
-        return history == nil ? time : time - min(time, version)
+        return time - min(time, version)
     }
 }

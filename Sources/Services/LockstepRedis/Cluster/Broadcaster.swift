@@ -102,7 +102,7 @@ final class Broadcaster {
     /// Sets the function that sees each post of any node.
     func onPost(_ body: ((Broadcasts.Post) -> Void)?) { listener.onPost = body }
 
-    /// Sends a post that only hastens what the other nodes find out anyway. It has a call of its own, which an earlier release may refuse.
+    /// Sends a post that only hastens what the other nodes find out anyway. So its failure does not matter.
     func hint(_ post: Broadcasts.Post) async { _ = try? await group.within(.milliseconds(500)).post([[post]]) }
 
     /// Returns the nodes that serve clients, oldest first, as this node knows them.

@@ -26,9 +26,7 @@ extension Topic {
 
 /// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
 /// addresses. It is in memory, so publishing waits for no disk.
-///
-/// Level 2 adds the posts about settings, about used keys, and of a server that stops, and the receivers for scripts.
-@Replicated(level: 2)
+@Replicated
 distributed actor Broadcasts: ViewAware {
     @Wire
     enum Post: Codable, Sendable {

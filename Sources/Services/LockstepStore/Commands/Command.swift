@@ -24,7 +24,7 @@ package final class Command: Sendable {
         package static let publishes = Flags(rawValue: 1 << 6)
         /// The command may use keys that are not among its arguments, or the cache of scripts.
         static let undeclaredKeys = Flags(rawValue: 1 << 7)
-        /// The command is linear at worst, and from level 5 on counts only the elements that it has visited.
+        /// The command is linear at worst, and counts only the elements that it has visited.
         static let searches: Flags = [linear, Flags(rawValue: 1 << 8)]
 
         /// True for the flags of a script. The joined flags of other commands can have both parts too.
@@ -56,20 +56,17 @@ package final class Command: Sendable {
     package let keys: Keys
     /// The kind of value for which the command may block; nil if it never blocks.
     package let awaits: ValueKind?
-    /// The first level of ``StoreShard`` that has the command.
-    let level: Int
     let run: @Sendable (Interpreter) throws -> Void
 
     init(
         _ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .first, awaits: ValueKind? = nil,
-        subcommands: [ByteString: Int] = [:], level: Int = 1, run: @escaping @Sendable (Interpreter) throws -> Void
+        subcommands: [ByteString: Int] = [:], run: @escaping @Sendable (Interpreter) throws -> Void
     ) {
         self.name = name
         self.arity = arity
         self.flags = flags
         self.keys = keys
         self.awaits = awaits
-        self.level = level
         self.run = run
         self.subcommands = subcommands
     }
@@ -171,8 +168,6 @@ package struct CommandTable: Sendable {
     private static let nameBytesMax = 32
 
     private let commands: [ByteString: Command]
-    /// The commands of higher levels are unknown, as they are to the release of this level.
-    var level = Int.max
     /// The last result. Most clients repeat their commands, and a comparison is cheaper than a hash.
     private var last: (name: ByteString, command: Command?) = ("", nil)
 
@@ -194,6 +189,6 @@ package struct CommandTable: Sendable {
     package mutating func command(named name: ByteString) -> Command? {
         guard name.count <= Self.nameBytesMax else { return nil }
         if name != last.name { last = (name, commands[name.uppercased]) }
-        return last.command.flatMap { $0.level <= level ? $0 : nil }
+        return last.command
     }
 }

@@ -381,7 +381,7 @@ extension Interpreter {
     private func describeProgress(of group: ConsumerGroup, in stream: Stream) {
         reply.field("last-delivered-id", group.lastID.text)
         reply.field("entries-read", number: group.readCount)
-        reply.field("lag", number: level >= 2 ? stream.lag(of: group) : stream.addedCount(after: group))
+        reply.field("lag", number: stream.lag(of: group))
     }
 
     /// - Parameter count: The most elements of each list in the full form; nil for the short form.

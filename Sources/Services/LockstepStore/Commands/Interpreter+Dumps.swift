@@ -3,18 +3,18 @@ import LockstepShards
 extension Command {
     /// The commands that move data in and out.
     static let dumps = [
-        Command("dump", 2, .linear, level: 5) { try $0.dump() },
-        Command("restore", -4, [.grow, .noScript], level: 5) { try $0.restore() },
-        Command("restore-asking", -4, [.grow, .noScript], level: 5) { try $0.restore() },
+        Command("dump", 2, .linear) { try $0.dump() },
+        Command("restore", -4, [.grow, .noScript]) { try $0.restore() },
+        Command("restore-asking", -4, [.grow, .noScript]) { try $0.restore() },
     ]
 
     /// The commands that only nodes and imports send.
     static let ofStore = [
-        Command("lockstep.unwatch", -2, .write, keys: .all, level: 5) { $0.endWatches() },
-        Command("lockstep.position", 2, level: 5) {
+        Command("lockstep.unwatch", -2, .write, keys: .all) { $0.endWatches() },
+        Command("lockstep.position", 2) {
             $0.reply.string($0.keys.state.positions[$0.arguments.all[1]] ?? "")
         },
-        Command("lockstep.advance", 4, .write, level: 5) { try $0.advance() },
+        Command("lockstep.advance", 4, .write) { try $0.advance() },
     ]
 }
 

@@ -35,7 +35,7 @@ extension Command {
         },
         Command("flushdb", -1, [.write, .allKeys], keys: .none) { try $0.flush([$0.keys.database]) },
         Command("flushall", -1, [.write, .allKeys], keys: .none) { try $0.flush(Array(0..<Key.databaseCount)) },
-        Command("swapdb", 3, [.write, .undeclaredKeys], keys: .none, level: 5) { try $0.swapDatabases() },
+        Command("swapdb", 3, [.write, .undeclaredKeys], keys: .none) { try $0.swapDatabases() },
         Command("info", -1, [.allKeys, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
     ]
 }
@@ -152,9 +152,7 @@ extension Interpreter {
     }
 
     fileprivate func watch() throws {
-        let watched = try arguments.rest().map {
-            try keys.watch($0, isCounted: level >= 5)
-        }
+        let watched = try arguments.rest().map { try keys.watch($0) }
         response.watched = (response.watched ?? []) + watched
         reply.ok()
     }
@@ -166,7 +164,7 @@ extension Interpreter {
         if arguments.accept("SAMPLES") { _ = try arguments.integer(atLeast: 0, or: .syntax) }
         try arguments.finish()
         guard let value = try keys.entry(key)?.value else { return reply.null() }
-        reply.integer(key.count + value.estimatedBytes(allowingForPacking: level >= 5))
+        reply.integer(key.count + value.estimatedBytes())
     }
 
     // MARK: - Deadlines
@@ -249,7 +247,6 @@ extension Interpreter {
         let indices = keys.indices(in: slots)
         guard !indices.isEmpty else { return reply.null() }
         let index = indices.lowerBound.advanced(by: randomNumber(below: indices.count))
-        guard level >= 4 else { return reply.string(keys.liveKey(from: index, in: slots)) }
         reply.string(keys.liveKey(near: index, in: slots, random: randomNumber(below:)))
     }
 
@@ -272,7 +269,7 @@ extension Interpreter {
         // With several shards the keys are removed one by one, so some thousand are enough for one update.
         let count = local.containsAll ? 0 : databases.reduce(0) { $0 + keys.state.databases[$1].count }
         let slots = try coveredSlots(atMost: max(1, KeyPosition.slotCount / (1 + count / 1000)))
-        try keys.removeAll(of: databases, in: slots, level: level)
+        try keys.removeAll(of: databases, in: slots)
         reply.ok()
     }
 

@@ -56,7 +56,7 @@ extension Interpreter {
             guard found.count < limit else { break }
             let index = fromHead ? offset : list.count - 1 - offset
             if list[index] == element { found.append(index) }
-            if level >= 5 { keys.work += 16 }
+            keys.work += 16
         }
         return found
     }

@@ -266,7 +266,7 @@ extension Interpreter {
         let chosen =
             isReversed == true
             ? ranks.dropLast(skipped).suffix(limit).reversed() : Array(ranks.dropFirst(skipped).prefix(limit))
-        if stores, level >= 5 { keys.work += 16 * chosen.count }
+        if stores { keys.work += 16 * chosen.count }
         try finish(with: chosen.lazy.map { set[rank: $0] }, into: destination, withScores: withScores)
     }
 

@@ -13,7 +13,7 @@ extension Command {
         Command("mget", -2, keys: .all) { try $0.getAll() },
         Command("mset", -3, .grow, keys: .range(first: 1, last: -1, step: 2)) { try $0.setAll(ifAbsent: false) },
         Command("msetnx", -3, .grow, keys: .range(first: 1, last: -1, step: 2)) { try $0.setAll(ifAbsent: true) },
-        Command("msetex", -4, .grow, keys: .found(countedPairKeys), level: 5) { try $0.setAllExpiring() },
+        Command("msetex", -4, .grow, keys: .found(countedPairKeys)) { try $0.setAllExpiring() },
         Command("strlen", 2) { try $0.reply.integer($0.keys.string($0.arguments.next())?.count ?? 0) },
         Command("append", 3, .grow) { try $0.append() },
         Command("setrange", 4, .grow) { try $0.setRange() },

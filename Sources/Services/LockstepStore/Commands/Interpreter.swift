@@ -39,8 +39,6 @@ final class Interpreter {
     /// True inside a transaction or a script, where no command may wait.
     @exclusivity(unchecked) var isNested = false
     @exclusivity(unchecked) var isInScript = false
-    /// The level of the shard's group. ``StoreShard`` says what each level has changed.
-    @exclusivity(unchecked) var level = 1 { didSet { table.level = level } }
     /// True while the parts of a split request run for good, and so must not be refused.
     @exclusivity(unchecked) var isCommitting = false
     /// The ``Request/readBytesMax`` of the running commands.
@@ -283,7 +281,7 @@ final class Interpreter {
                     error: CommandError(
                         text: "\(error.text) (at \(words.prefix(2).map(\.excerpt).joined(separator: " ")))"))
             }
-            if error.isLimit, isNested, level >= 2 {
+            if error.isLimit, isNested {
                 throw LimitReached(error: error == .replyTooLong ? .replyTooLongToRun : error)
             }
             reply.error(error)
@@ -291,7 +289,7 @@ final class Interpreter {
         if let startTime, case let time = clock - startTime, time >= ReplicaStatistics.notedNanoseconds {
             statistics.noteSlow(words, nanoseconds: time)
         }
-        if level >= 5 { count(command, withReplyAt: start) }
+        count(command, withReplyAt: start)
     }
 
     /// Adds a command that has run to the figures of the response.
@@ -308,7 +306,7 @@ final class Interpreter {
 
     /// Runs a command, and throws if the node has no memory for its reply. The reply of a write is never refused, because it may have the only copy of a value.
     private func runWithinMemory(_ command: Command) throws {
-        guard let readBytesMax, !isInScript || level >= 5, command.isPlainRead else { return try command.run(self) }
+        guard let readBytesMax, command.isPlainRead else { return try command.run(self) }
         // The replies of a transaction are sent together.
         reply.limit = min(Reply.bytesMax, readBytesMax + (isNested ? 0 : reply.bytes.count))
         defer { reply.limit = Reply.bytesMax }
@@ -321,7 +319,7 @@ final class Interpreter {
 
     /// Returns the work of a command that follows from the sizes of its values.
     private func expectedWork(of command: Command, _ words: [ByteString]) throws -> Int {
-        guard command.flags.contains(.linear), level < 5 || !command.flags.contains(.searches) else {
+        guard command.flags.contains(.linear), !command.flags.contains(.searches) else {
             return command.flags.contains(.allKeys) && command.name == "keys" ? 4 * keys.entries.count : 0
         }
         return try command.keys(in: words).reduce(0) { work, key in
@@ -398,7 +396,7 @@ final class Interpreter {
         // The mark outlasts two late renewals.
         for key in names where !keys.isQuery { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
         // The reader of a group gets an error when its stream expires, and a sweep wakes no client.
-        if level >= 5, !keys.isImporting {
+        if !keys.isImporting {
             response.expiresIn = try names.compactMap { try keys.entry($0)?.due }.min().map { $0 - keys.now }
         }
         throw Response.Stop.blocked(arguments: words ?? arguments.all, timeout: timeout)

@@ -22,7 +22,6 @@ package final class LocalReader {
 
     package init(statistics: ReplicaStatistics = ReplicaStatistics()) throws {
         interpreter = try Interpreter(statistics: statistics)
-        interpreter.level = StoreShard.schema.level
         interpreter.keys.isQuery = true
         interpreter.keys.fetched = FetchedEntries()
     }

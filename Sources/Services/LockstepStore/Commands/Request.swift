@@ -16,7 +16,7 @@ package struct Request: Codable, Sendable {
     package var scripts: [ByteString]?
     /// The receiver of the messages that the commands publish.
     package var publisher: Publisher?
-    /// The numbers that `PUBLISH` returns to a script. It returns 0 if this is nil, as in an import and in the log of an earlier release.
+    /// The numbers that `PUBLISH` returns to a script. It returns 0 if this is nil, as in an import.
     package var receivers: Receivers?
     /// The number of times that the shards have sent the request back although it has named its keys.
     package var conflicts: Int?

@@ -32,8 +32,8 @@ struct Mark: Codable, Sendable {
     var awaitedUntil = 0
     /// The time at which the mark is removed.
     var deadline = 0
-    /// The number of watches that have not ended; nil below level 5.
-    var watchCount: Int?
+    /// The number of watches that have not ended.
+    var watchCount = 0
 }
 
 /// A former state of a key.

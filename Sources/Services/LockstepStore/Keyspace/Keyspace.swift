@@ -293,7 +293,7 @@ final class Keyspace {
     }
 
     /// Removes the keys of some databases in some slots.
-    func removeAll(of databases: [Int], in slots: Range<Int>, level: Int) throws {
+    func removeAll(of databases: [Int], in slots: Range<Int>) throws {
         let filled = databases.filter { !state.databases[$0].isEmpty }
         guard !filled.isEmpty else { return }
         guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
@@ -304,7 +304,7 @@ final class Keyspace {
         }
         for database in filled { try inDatabase(database, clear) }
         let takesLong = state.agenda.count > DueKeys.sampleCount && !state.databases.allSatisfy(\.isEmpty)
-        if takesLong, level >= 4 { planAgendaCleanup(of: filled) } else { clearAgenda(of: filled) }
+        if takesLong { planAgendaCleanup(of: filled) } else { clearAgenda(of: filled) }
     }
 
     /// Empties the database. Only the keys that a client watches, or that a subscription covers, are removed one by one.
@@ -365,23 +365,21 @@ final class Keyspace {
 
     /// Returns the version of a key, and makes sure that any change of the key changes that version.
     ///
-    /// - Parameter isCounted: True if the watcher will call ``unwatch(_:)`` for an absent key.
-    func watch(_ name: ByteString, isCounted: Bool) throws -> WatchedKey {
+    /// For an absent key, the watcher must call ``unwatch(_:)`` later.
+    func watch(_ name: ByteString) throws -> WatchedKey {
         let key = Key(name, in: database)
         if let entry = try entry(name) { return WatchedKey(key: key, version: entry.version) }
         let version = try mark(name, for: Self.watchLifetime, isAwaited: false)
-        guard isCounted else { return WatchedKey(key: key, version: version) }
-        let count = state.marks[key]?.watchCount ?? 0
-        state.marks[key]?.watchCount = count + 1
+        state.marks[key]?.watchCount += 1
         return WatchedKey(key: key, version: version, isMarked: true)
     }
 
     /// Removes the mark of a key with its last watch. A mark that ends too early can only fail a transaction.
     func unwatch(_ name: ByteString) {
         let key = Key(name, in: database)
-        guard var mark = state.marks[key], let count = mark.watchCount, count > 0 else { return }
-        mark.watchCount = count - 1
-        if count == 1 { mark.deadline = mark.awaitedUntil }
+        guard var mark = state.marks[key], mark.watchCount > 0 else { return }
+        mark.watchCount -= 1
+        if mark.watchCount == 0 { mark.deadline = mark.awaitedUntil }
         state.marks[key] = mark.deadline > now ? mark : nil
         schedule(key)
     }

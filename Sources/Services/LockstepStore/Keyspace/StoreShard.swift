@@ -2,12 +2,7 @@
 import Synchronization
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
-///
-/// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group allows for deleted entries.
-/// From level 3 on, most requests of several shards leave their values in place.
-/// From level 4 on, `RANDOMKEY` picks by position in a large slot, and `FLUSHDB` leaves a long agenda to the sweeps.
-/// From level 5 on, a script stays within the memory of its client's node, watches are counted, and there are ``ServerSettings``.
-@Replicated(level: 5)
+@Replicated
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
@@ -84,7 +79,6 @@ distributed actor StoreShard: ResultAware {
 
     private func interpret(_ requests: [Request], _ mode: Interpreter.Mode) throws -> [Response] {
         let seed = mode.reading?.seed ?? context.random.next()
-        interpreter.level = context.level
         var responses = try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed)
         }
         for index in responses.indices where responses[index].notices != nil {
@@ -466,9 +460,9 @@ extension StoreShard: CallSplitter {
         let method = Self.methodNames[call.method]
         let isQuery = method == "read(_:_:with:)"
         let isAtMemoryLimit = method == "free(_:with:)"
-        guard context.level >= 3, isQuery || isAtMemoryLimit || method == "run(_:with:)",
+        guard isQuery || isAtMemoryLimit || method == "run(_:with:)",
             case let requests = try call.argument() as [Request], requests.count == 1,
-            let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit, level: context.level)
+            let split = SplitRequest(requests[0], isAtMemoryLimit: isAtMemoryLimit)
         else { return nil }
         guard var settings else { throw SettingsMissing() }
         settings.subscriptions.removeAll { !split.keys.contains(where: $0.covers) }
@@ -514,8 +508,7 @@ extension StoreShard: CallSplitter {
     private func withKeyspace<Result>(for header: SplitRequest.Header, _ body: (SplitRequest.Header) throws -> Result)
         throws -> Result
     {
-        interpreter.level = context.level
-        return try withKeyspace(header.reading, in: header.request.database) { _, _ in
+        try withKeyspace(header.reading, in: header.request.database) { _, _ in
             try body(header)
         }
     }
@@ -593,6 +586,6 @@ struct DueKeys: Codable, Sendable {
     let next: Int
     /// The length of the agenda.
     let total: Int
-    /// True if a sweep has work even without due keys; nil from an earlier release.
-    let needsCleanup: Bool?
+    /// True if a sweep has work even without due keys.
+    let needsCleanup: Bool
 }

@@ -100,7 +100,7 @@ struct Maintenance {
         let deadline = ContinuousClock.now + Self.period / 2
         while true {
             let due = try await shard.handle.dueKeys(from: rank, Reading(at: shard.handle.group.presentTime))
-            if !due.keys.isEmpty || due.needsCleanup == true { try await shard.handle.sweep(due.keys) }
+            if !due.keys.isEmpty || due.needsCleanup { try await shard.handle.sweep(due.keys) }
             rank = due.next
             let hasManyDueKeys = due.keys.count > DueKeys.sampleCount / 10
             guard hasManyDueKeys, .now < deadline else { return due.total == 0 ? nil : rank }

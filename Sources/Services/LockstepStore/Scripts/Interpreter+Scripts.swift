@@ -15,10 +15,10 @@ extension Command {
         Command("evalsha_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: false)
         },
-        Command("fcall", -3, [.write, .noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2), level: 5) {
+        Command("fcall", -3, [.write, .noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.callFunction(mayWrite: true)
         },
-        Command("fcall_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2), level: 5) {
+        Command("fcall_ro", -3, [.noScript, .publishes, .undeclaredKeys], keys: .counted(index: 2)) {
             try $0.callFunction(mayWrite: false)
         },
         Command(
@@ -159,7 +159,7 @@ extension Interpreter {
     /// The memory that the client's node can spare for a script; nil without a memory limit. The request has it, so the replicas agree.
     private var scriptBytesMax: Int? {
         let leastBytes = 4 << 20
-        return level >= 5 ? readBytesMax.map { $0 * 3 / 2 + leastBytes } : nil
+        return readBytesMax.map { $0 * 3 / 2 + leastBytes }
     }
 
     /// Runs the loaded script. A script that is stopped has changed nothing; a script that raises an error keeps its changes.
@@ -221,7 +221,7 @@ extension Interpreter {
                 if command.flags.contains(.noScript) || Command.ofStore.contains(where: { $0 === command }) {
                     throw CommandError("This command is not allowed from script")
                 }
-                if level >= 5, let denial = self.request.rights?.denial(of: command, words) {
+                if let denial = self.request.rights?.denial(of: command, words) {
                     response.denial = denial
                     throw CommandError("ACL failure in script: \(denial.message)")
                 }
@@ -250,7 +250,7 @@ extension Interpreter {
         case "FLUSH":
             _ = arguments.accept("SYNC") || arguments.accept("ASYNC")
             guard arguments.isEmpty else { throw CommandError("SCRIPT FLUSH only support SYNC|ASYNC option") }
-            if isNested, !local.containsAll, level >= 2 {
+            if isNested, !local.containsAll {
                 throw CommandError.limit(
                     "A transaction cannot flush the scripts of several shards. Send the command alone.")
             }

@@ -99,11 +99,10 @@ struct SplitRequest {
     }
 
     /// Returns nil if a command needs the values of several slots in one place.
-    init?(_ request: Request, isAtMemoryLimit: Bool, level: Int = .max) {
+    init?(_ request: Request, isAtMemoryLimit: Bool) {
         guard request.scripts == nil, request.conflicts ?? 0 < Self.conflictsMax else { return nil }
         database = request.database
         var table = Interpreter.table
-        table.level = level
         let all = Array(request.commands)
         let isAlone = request.watched == nil && all.count == 1
         rule.count = request.watched == nil ? all.count : 1

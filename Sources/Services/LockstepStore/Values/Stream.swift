@@ -74,7 +74,7 @@ struct Stream: Codable, Sendable {
     }
 
     /// Returns the number of entries that were added after a group's position, including removed entries; nil if that is unknown.
-    func addedCount(after group: ConsumerGroup) -> Int? {
+    private func addedCount(after group: ConsumerGroup) -> Int? {
         guard addedCount > 0 else { return 0 }
         let read = hasGaps(from: group.lastID) ? nil : group.readCount
         return (read ?? addedCount(through: group.lastID)).map { addedCount - $0 }

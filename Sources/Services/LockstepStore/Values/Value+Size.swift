@@ -2,10 +2,10 @@ import LockstepShards
 
 extension Value {
     /// Returns the memory of an entry with this value. It is estimated from the first elements, each with the memory that it takes beside its bytes.
-    func estimatedBytes(allowingForPacking: Bool = true) -> Int {
+    func estimatedBytes() -> Int {
         let sampled = 16
         // The form itself may differ between replicas.
-        let isPacked = allowingForPacking && (kind == .stream || count <= CompactMap<Int>.packedCountMax)
+        let isPacked = kind == .stream || count <= CompactMap<Int>.packedCountMax
         func overhead(_ bytes: Int) -> Int { isPacked ? bytes / 24 : bytes }
         let sample: [Int] =
             switch self {
