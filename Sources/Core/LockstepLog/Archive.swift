@@ -34,12 +34,12 @@ package struct Archive: Sendable {
             for ((run, item), share) in zip(batch, Segment.shares(of: items, in: buffer.count)) {
                 var extent = GroupHistory.Extent(
                     segment: segment, bytes: size..<size + buffer.count, end: item.record.end.index, isClosed: true,
-                    share: share)
+                    ownBytes: share)
                 let continuesRun = run < extents.count
                 if continuesRun {
                     let earlier = extents.removeLast()
                     extent.bytes = earlier.bytes.lowerBound..<extent.bytes.upperBound
-                    extent.share = earlier.ownBytes + share
+                    extent.ownBytes += earlier.ownBytes
                 }
                 extents.append(extent)
             }

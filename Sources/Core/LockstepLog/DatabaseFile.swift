@@ -4,10 +4,10 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
     package internal(set) var file: String
     /// The name that the database has given the file.
     package let name: String
-    /// A random number that all copies of the file share; nil if an earlier release has made the file or a copy.
+    /// A random number that all copies of the file share.
     ///
     /// Different files can have the same name, size and checksum, for example if they hold pages that end with their own CRC32C.
-    package let identity: UInt64?
+    package let identity: UInt64
     package fileprivate(set) var bytes = 0
     /// The CRC32C of the file.
     package fileprivate(set) var checksum: UInt64 = 0
@@ -67,7 +67,7 @@ package struct DatabaseFile: Sendable, Hashable, Codable {
         private var file: (any DiskFile)?
 
         /// Begins a copy of a file.
-        package init(named name: String, identity: UInt64?, in store: LogStore) throws(LogError) {
+        package init(named name: String, identity: UInt64, in store: LogStore) throws(LogError) {
             pin = store.pinNewFile(LogStore.databasePrefix)
             result = DatabaseFile(file: pin.files[0], name: name, identity: identity)
             file = try store.disk.open(result.file, forWriting: true, isDirect: false)

@@ -11,8 +11,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Bytes that the node keeps with the group.
     package var metadata: [UInt8] = []
     package var signedHead: SignedHead?
-    /// The index of the last mark; nil if there is none, as in all directories of format 1.
-    private var mark: UInt64?
+    /// The index up to which every holder is known to have had the entries on disk. They may have been answered.
+    package private(set) var marked: UInt64 = 0
     /// The index from which entries are kept before the first snapshot, so that other members can catch up; nil if there are none.
     package private(set) var earlyEntriesStart: UInt64?
     /// The index of the oldest snapshot that the group would keep without a recovery window; nil without a window.
@@ -32,11 +32,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         package internal(set) var end: UInt64
         /// True if void entries may follow, so that later ones need an extent of their own.
         var isClosed = false
-        /// Nil in a manifest of format 2 or earlier.
-        var share: Int?
-
         /// The group's part of ``bytes``, in which other groups have records too.
-        package var ownBytes: Int { share ?? bytes.count }
+        package internal(set) var ownBytes: Int
     }
 
     init(number: UInt64) { self.number = number }
@@ -51,9 +48,6 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     }
 
     package var end: LogPosition { outline.end }
-
-    /// The index up to which every holder is known to have had the entries on disk. They may have been answered.
-    package var marked: UInt64 { mark ?? 0 }
 
     /// The names of the files that the history needs.
     package var files: [String] {
@@ -75,14 +69,14 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Notes a record that a batch has made durable, and the record's share of the batch.
     mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>, share: Int) {
         if record.isMark {
-            mark = max(marked, min(record.end.index, end.index))
+            marked = max(marked, min(record.end.index, end.index))
             return
         }
         outline.extend(to: record.end)
-        var extent = Extent(segment: segment, bytes: bytes, end: end.index, share: share)
+        var extent = Extent(segment: segment, bytes: bytes, end: end.index, ownBytes: share)
         if let last = extents.last, last.segment.number == segment.number, !last.isClosed {
             extent.bytes = last.bytes.lowerBound..<bytes.upperBound
-            extent.share = last.ownBytes + share
+            extent.ownBytes += last.ownBytes
             extents.removeLast()
         }
         extents.append(extent)
@@ -140,7 +134,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         snapshots.removeAll { $0.position.index > position.index }
         if snapshots.isEmpty { earlyEntriesStart = nil }
         outline.truncate(to: position)
-        mark = mark.map { min($0, position.index) }
+        marked = min(marked, position.index)
         if let head = signedHead, head.position.index > position.index { signedHead = nil }
         guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
         extents.removeSubrange((last + 1)...)
@@ -157,7 +151,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         outline = other
         signedHead = nil
         outline.truncate(to: snapshots.last?.position ?? LogPosition())
-        mark = mark.map { min($0, end.index) }
+        marked = min(marked, end.index)
     }
 
     /// Forgets all snapshots and entries, and keeps the metadata.

@@ -5,18 +5,12 @@ package struct Snapshot: Sendable, Hashable, Codable {
     package internal(set) var layers: [Layer]
     /// The signed note, if the history is signed.
     var note: String?
-    /// Nil unless the state has stored maps with rows on disk.
-    private var database: [DatabaseFile]?
+    /// The files with the rows of the state's stored maps.
+    package internal(set) var databaseFiles: [DatabaseFile] = []
 
     init(position: LogPosition, layers: [Layer]) {
         self.position = position
         self.layers = layers
-    }
-
-    /// The files with the rows of the state's stored maps.
-    package internal(set) var databaseFiles: [DatabaseFile] {
-        get { database ?? [] }
-        set { database = newValue.isEmpty ? nil : newValue }
     }
 
     /// A file of frames, whose checksums form a chain.
@@ -45,17 +39,6 @@ package struct Snapshot: Sendable, Hashable, Codable {
     package internal(set) var top: Layer {
         get { layers[layers.count - 1] }
         set { layers[layers.count - 1] = newValue }
-    }
-}
-
-extension Snapshot {
-    package init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: CodingKeys.self)
-        position = try fields.decode(LogPosition.self, forKey: .position)
-        note = try fields.decodeIfPresent(String.self, forKey: .note)
-        database = try fields.decodeIfPresent([DatabaseFile].self, forKey: .database)
-        // Up to format 2, a snapshot had the fields of its only layer.
-        layers = try fields.decodeIfPresent([Layer].self, forKey: .layers) ?? [Layer(from: decoder)]
     }
 }
 

@@ -278,16 +278,6 @@ struct VoterTests {
         }
     }
 
-    @Test("The holders of a directory of format 1 are its voters")
-    func formerFormat() throws {
-        struct Former: Encodable {
-            let id = HolderSet.ID(term: 1, view: 2)
-            let holders: [UInt64: String] = [1: "a", 2: "b"]
-        }
-        let set: HolderSet = try WireReader.value(in: WireWriter.bytes(ofPlain: Former()))
-        #expect(set.voters == Former().holders && set.leases.keys.sorted() == ["a", "b"] && !set.isThin)
-    }
-
     @Test("The doctor warns of a voter that is no seed")
     func voterIsNoSeed() async throws {
         let addresses = NodeAddress.free(2)

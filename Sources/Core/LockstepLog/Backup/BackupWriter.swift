@@ -177,10 +177,8 @@ package final class BackupWriter {
         }
         snapshot.databaseFiles = try original.databaseFiles.map { original in
             var file = original
-            let contents =
-                file.identity.map(String.init) ?? "\(source.directory) \(file.file) \(file.bytes) \(file.checksum)"
             file.file = try copy(
-                file.file, bytes: file.bytes, known: contents, as: LogStore.databasePrefix, from: source)
+                file.file, bytes: file.bytes, known: "\(file.identity)", as: LogStore.databasePrefix, from: source)
             return file
         }
         return snapshot

@@ -68,8 +68,7 @@ extension ShardUpdate {
 
 extension Shard {
     package func notePostponed(_ id: EffectID, ticket: Int64, in system: LockstepSystem) {
-        // The logs of Lockstep 0.1.0 have no tickets for groups.
-        guard ticket != 0, let number = work.calls.sent[id] else { return }
+        guard let number = work.calls.sent[id] else { return }
         let due = system.context.now + ShardUpdate.inquiryInterval
         work.calls.pending[number]?.postponement = .init(sent: id, ticket: ticket, inquiryDue: due.nanoseconds)
         do {

@@ -136,20 +136,4 @@ struct EffectStateTests {
         }
         #expect(calls.map(\.place) == stride(from: 7, to: 50, by: 3).map(place))
     }
-
-    @Test("A call in a snapshot of format 3 is still sent")
-    func readsCallsOfFormat3() throws {
-        var message = CallArguments()
-        try message.begin(.forwarded, 7, origin: ForwardedCalls.Origin(id: origin.id, incarnation: 9), stamp: 5)
-        try message.add(42)
-        var writer = StateWriter()
-        let entry = Outbox.Entry(target: Outbox.Target(group: "books", type: "Books"), bytes: message.bytes)
-        writer.write([place(4): entry], named: "lockstep.outbox")
-        var outbox = try Outbox(from: StateReader(writer.finish().encoded()))
-        guard case .calls("books", let calls)? = outbox.takeReady(unless: { _ in false }).first else {
-            Issue.record("no call")
-            return
-        }
-        #expect(try CallArguments.ofForwarded(calls, from: "other", wantsResults: false).bytes == message.bytes)
-    }
 }

@@ -62,7 +62,7 @@ struct DoneEffect: Codable, Sendable {
     let place: EffectID.Place
     /// The reason why the effect at `place` has failed; nil on success.
     var failure: String?
-    /// The group that was called. It is nil for an external effect, and for a call in a log of format 3 or earlier.
+    /// The group that was called; nil for an external effect.
     var target: GroupID?
     /// The outcomes of the calls, except for those that have returned nothing that the source wants.
     var outcomes: [PlacedOutcome]?

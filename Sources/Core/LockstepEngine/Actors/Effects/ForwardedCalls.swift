@@ -33,10 +33,8 @@ struct ForwardedCalls {
         let incarnation: UInt64
         /// The last call.
         var place: EffectID.Place
-        /// The reason why the last call failed, in a snapshot of format 3 or earlier.
-        var failure: String?
         /// The outcomes that the source may not have recorded. The text of an error may differ from replica to replica.
-        var outcomes: [PlacedOutcome]?
+        var outcomes: [PlacedOutcome]
 
         /// Returns true if the places of the calls can be compared. Two histories of a group may share an incarnation.
         fileprivate func isComparable(with call: Origin) -> Bool {
@@ -64,11 +62,7 @@ struct ForwardedCalls {
     mutating func note(_ origin: Origin, upTo end: EffectID.Place, _ outcomes: [PlacedOutcome]) -> [PlacedOutcome] {
         var records = last.removeValue(forKey: origin.id.group.name) ?? []
         let former = records.lastIndex { $0.isComparable(with: origin) }.map { records.remove(at: $0) }
-        let known = former.map { record in
-            record.outcomes ?? record.failure.map { [PlacedOutcome(place: record.place, outcome: .init(reason: $0))] }
-                ?? []
-        }
-        let kept = (known ?? []).filter { $0.place >= origin.id.place } + outcomes
+        let kept = (former?.outcomes ?? []).filter { $0.place >= origin.id.place } + outcomes
         if records.count >= Self.incarnationsMax { records.removeFirst() }
         records.append(Record(incarnation: origin.incarnation, place: max(former?.place ?? end, end), outcomes: kept))
         last[origin.id.group.name] = records

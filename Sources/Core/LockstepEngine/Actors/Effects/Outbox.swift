@@ -2,13 +2,6 @@ import DequeModule
 
 /// The work that updates have left outside their group. This is replicated state, equal on all replicas.
 struct Outbox {
-    /// An external effect. In a snapshot of format 3 or earlier it may also be a call of another group.
-    struct Entry: Codable, Sendable {
-        var target: Target?
-        /// The encoded effect, or the message of the call.
-        let bytes: [UInt8]
-    }
-
     struct Target: Codable, Sendable, Hashable {
         let group: GroupID
         /// The target's actor, as its schema spells it; nil for any actor.
@@ -74,7 +67,8 @@ struct Outbox {
     static let name = "lockstep.outbox"
     private static let callsName = "lockstep.calls"
 
-    private var effects = PendingEffects<Entry>()
+    /// The encoded external effects.
+    private var effects = PendingEffects<[UInt8]>()
     private var calls: [GroupID: Deque<Call>] = [:]
     private(set) var callCount = 0
     /// The sum of the calls' hashes.
@@ -102,7 +96,7 @@ struct Outbox {
     // MARK: - In the order
 
     mutating func add(effect: [UInt8], at place: EffectID.Place) {
-        effects.add(Entry(bytes: effect), at: place)
+        effects.add(effect, at: place)
         newEffects.append(place)
         // Only the member that runs the effects takes the new ones.
         if newEffects.count > 2 * effects.count + 64 { newEffects = newEffects.filter { effects[$0] != nil } }
@@ -121,12 +115,11 @@ struct Outbox {
     ///
     /// - Returns: The job, and the places of the effect or of the actor's calls that were still pending; nil if nothing was.
     mutating func remove(_ done: DoneEffect) -> (job: Job.Key, places: [EffectID.Place])? {
-        if done.target == nil, effects.remove(done.place) != nil {
+        guard let target = done.target else {
+            guard effects.remove(done.place) != nil else { return nil }
             return (.effect(done.place), [done.place])
         }
-        guard let target = done.target ?? calls.first(where: { $0.value.first?.place == done.place })?.key,
-            var queue = calls.removeValue(forKey: target)
-        else { return nil }
+        guard var queue = calls.removeValue(forKey: target) else { return nil }
         var places: [EffectID.Place] = []
         let before = callCount
         while let call = queue.first, call.place <= done.place, call.place.history == done.place.history {
@@ -155,7 +148,7 @@ struct Outbox {
     mutating func takeReady(unless isBegun: (Job.Key) -> Bool) -> [Job] {
         hasNews = false
         var jobs: [Job] = exchange(&newEffects, with: []).compactMap { place in
-            effects[place].map { .effect(place, $0.bytes) }
+            effects[place].map { .effect(place, $0) }
         }
         var seen: Set<GroupID> = []
         for target in exchange(&news, with: []) where !isBegun(.calls(target)) && seen.insert(target).inserted {
@@ -188,10 +181,10 @@ struct Outbox {
 
     /// Replaces each encoded effect for which `replacement` returns other bytes.
     mutating func replaceEffects(_ replacement: ([UInt8]) throws -> [UInt8]?) rethrows {
-        for (place, entry) in effects.values {
-            guard let bytes = try replacement(entry.bytes) else { continue }
+        for (place, effect) in effects.values {
+            guard let bytes = try replacement(effect) else { continue }
             _ = effects.remove(place)
-            effects.add(Entry(bytes: bytes), at: place)
+            effects.add(bytes, at: place)
         }
     }
 
@@ -206,32 +199,11 @@ struct Outbox {
     }
 
     init(from reader: StateReader) throws {
-        let entries = try reader.read(Self.name, or: [EffectID.Place: Entry]())
-        for (place, entry) in entries.sorted(by: { $0.key < $1.key }) {
-            if let target = entry.target {
-                add(try Call(ofFormat3: entry.bytes, at: place, type: target.type), to: target.group)
-            } else {
-                add(effect: entry.bytes, at: place)
-            }
-        }
+        let stored = try reader.read(Self.name, or: [EffectID.Place: [UInt8]]())
+        for (place, effect) in stored.sorted(by: { $0.key < $1.key }) { add(effect: effect, at: place) }
         for (target, queue) in try reader.read(Self.callsName, or: [GroupID: Deque<Call>]()) {
             for call in queue { add(call, to: target) }
         }
         beginAgain()
-    }
-}
-
-extension Outbox.Call {
-    /// Reads a call that an earlier release has kept as a whole message.
-    fileprivate init(ofFormat3 message: [UInt8], at place: EffectID.Place, type: String?) throws {
-        self = try message.withUnsafeBytes { bytes in
-            guard let header = CallHeader(bytes) else {
-                throw WireError.malformed(offset: 0, reason: "a call has no header")
-            }
-            let origin: ForwardedCalls.Origin = try header.origin(of: bytes)
-            return Self(
-                place: place, incarnation: origin.incarnation, time: header.stamp, type: type, isOfRuntime: false,
-                call: EncodedCall(method: header.method, arguments: Array(header.arguments(in: bytes))))
-        }
     }
 }

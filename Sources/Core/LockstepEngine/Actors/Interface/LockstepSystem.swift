@@ -427,7 +427,7 @@ public final class LockstepSystem: DistributedActorSystem {
                 hosted.first { $0.group == group }?.schema
             }
         }
-        running.value.lastChanges = try reader.read(Self.lastChangesName, or: .init(version: context.version))
+        running.value.lastChanges = try reader.read(Self.lastChangesName, or: ChangeFeed.LastChanges())
         running.value.context = context
         planTimers()
     }

@@ -21,8 +21,7 @@ public struct UpdateContext: Sendable {
     public internal(set) var version: UInt64 = 0
     /// The history that the update belongs to. A creation, a restore and a recovery with accepted loss each begin one.
     ///
-    /// The value is nil in a durable group that was created before Lockstep recorded histories, until its next history
-    /// begins.
+    /// The value is nil until the group has begun its first history, as in the actor's initializer.
     public internal(set) var history: HistoryID? { didSet { seedView() } }
     /// Random numbers that are the same on every replica.
     public var random = UpdateRandom(seed: 0)

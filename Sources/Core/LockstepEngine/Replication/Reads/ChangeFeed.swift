@@ -72,7 +72,7 @@ package final class ChangeFeed: Sendable {
         /// The number of changes that the update published.
         var count = 0
 
-        /// Returns the cursor of the last change. An old snapshot has only the version.
+        /// Returns the cursor of the last change.
         func cursor(in history: HistoryID?) -> ChangeCursor {
             ChangeCursor(version: version, index: count > 0 ? count - 1 : .max, history: history)
         }

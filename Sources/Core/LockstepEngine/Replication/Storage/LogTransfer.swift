@@ -9,7 +9,7 @@ private enum LogTransfer: Codable {
     /// A snapshot, which shares its first layers with the snapshot before it. Its other layers follow.
     case snapshot(LogPosition, sharedLayers: Int, isLast: Bool)
     /// A database file, whose pieces follow as frames. These files come before the layers.
-    case databaseFile(name: String, identity: UInt64?)
+    case databaseFile(name: String, identity: UInt64)
     /// A database file that the snapshot before has too.
     case sharedDatabaseFile(name: String)
     /// A database file that the receiver has from an earlier transfer.
@@ -158,7 +158,7 @@ extension GroupLog {
             try $0.write(
                 LogSender(
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
-                    reusedFiles: Set(reused.compactMap(\.identity)), formerReleases: stored.formerReleases,
+                    reusedFiles: Set(reused.map(\.identity)), formerReleases: stored.formerReleases,
                     release: release, formerDeletionTime: stored.formerDeletionTime,
                     awaitsOwnRelease: stored.awaitsOwnRelease))
         }
@@ -368,8 +368,8 @@ extension StateChunkWriter {
                 try write(.sharedDatabaseFile(name: file.name))
                 continue
             }
-            if reused.contains(file), let identity = file.identity {
-                try write(.receivedDatabaseFile(identity: identity))
+            if reused.contains(file) {
+                try write(.receivedDatabaseFile(identity: file.identity))
                 continue
             }
             try write(.databaseFile(name: file.name, identity: file.identity))

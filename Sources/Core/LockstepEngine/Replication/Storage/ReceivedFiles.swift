@@ -9,13 +9,13 @@ struct ReceivedFiles {
     private static let stepBytes = 32 << 20
 
     private let session: LogSession
-    private let reused: [UInt64?: DatabaseFile]
+    private let reused: [UInt64: DatabaseFile]
     private var unrecorded: [DatabaseFile] = []
 
     /// Returns the identities of the largest files that earlier transfers may have left, whether they have ended or not.
     static func identities(in history: GroupHistory) -> Set<UInt64> {
         let files = rowFiles(of: history) + (history.receivedFiles ?? [])
-        return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).compactMap(\.identity))
+        return Set(files.sorted { $0.bytes > $1.bytes }.prefix(namedMax).map(\.identity))
     }
 
     /// Returns the files that a replica would load.
@@ -38,7 +38,7 @@ struct ReceivedFiles {
         }
         reused = Dictionary((intact + own).map { ($0.identity, $0) }) { first, _ in first }
         if reader.history.receivedFiles != nil { try session.wait { $0.receivedFiles = intact } }
-        let missing = wanted.subtracting((intact + own).compactMap(\.identity))
+        let missing = wanted.subtracting((intact + own).map(\.identity))
         session.log.unusableFiles.withLock { $0.formUnion(missing) }
         guard missing.isEmpty else { throw StateInterruption.isNotReady }
     }
@@ -57,5 +57,5 @@ struct ReceivedFiles {
 }
 
 extension DatabaseFile {
-    func isAmong(_ identities: Set<UInt64>?) -> Bool { identity.flatMap { identities?.contains($0) } == true }
+    func isAmong(_ identities: Set<UInt64>?) -> Bool { identities?.contains(identity) == true }
 }

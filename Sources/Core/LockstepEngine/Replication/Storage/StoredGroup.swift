@@ -27,19 +27,6 @@ package struct HolderSet: Sendable, Hashable, Codable {
     func isLike(_ other: HolderSet) -> Bool { (holders, voters, leases) == (other.holders, other.voters, other.leases) }
 }
 
-extension HolderSet {
-    package init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: CodingKeys.self)
-        id = try fields.decode(ID.self, forKey: .id)
-        holders = try fields.decode([UInt64: String].self, forKey: .holders)
-        // A set of format 1 names only its holders, which were also its voters.
-        voters = try fields.decodeIfPresent([UInt64: String].self, forKey: .voters) ?? holders
-        leases =
-            try fields.decodeIfPresent([String: Int64].self, forKey: .leases)
-            ?? Dictionary(holders.values.map { ($0, 0) }, uniquingKeysWith: max)
-    }
-}
-
 extension [UInt64: String] {
     /// Returns the number of these holders or voters that are among some directories.
     package func count(among directories: Set<UInt64>) -> Int { keys.count(where: directories.contains) }
