@@ -426,7 +426,7 @@ let package = Package(
                 "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepLab",
                 "LockstepMonitoring", "LockstepProcesses", "LockstepSettings", "LockstepShards", "LockstepStore",
                 "LockstepTestSupport", "LockstepTesting", .configuration,
-            ], exclude: ["Log/Fixtures"]),
+            ]),
         .tests(
             "Operations/LockstepMirrorTests",
             [

@@ -6,6 +6,7 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
     case damaged(_ path: String, _ reason: String)
     case replaced(_ path: String)
     case locked(_ path: String)
+    case olderFormat(_ path: String, format: UInt64)
     case newerFormat(_ path: String, format: UInt64)
     case otherOwner(_ path: String, LogOwner)
     case empty(_ path: String)
@@ -36,9 +37,14 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
         case .locked(let path):
             return
                 "Another node uses the data directory \"\(path)\". Stop that node first, or give each node a directory of its own."
+        case .olderFormat(let path, let format):
+            return """
+                The directory "\(path)" has the older format \(format), and this release needs format \(Manifest.format). Nothing was \
+                changed. Run the release that wrote the directory, or move the directory away and start with an empty one.
+                """
         case .newerFormat(let path, let format):
             return
-                "The data directory \"\(path)\" has format \(format); this release reads up to \(Manifest.format). Run a newer release."
+                "The data directory \"\(path)\" has format \(format); this release needs format \(Manifest.format). Run a newer release."
         case .otherOwner(let path, let owner):
             return """
                 The data directory "\(path)" belongs to the node "\(owner.node)" of the cluster "\(owner.cluster)". Start that \

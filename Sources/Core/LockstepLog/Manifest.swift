@@ -1,7 +1,7 @@
 /// The table of contents of a data directory. Only the batches after ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
-    /// The version of the layout of all files.
-    package static let format: UInt64 = 6
+    /// The version of the layout of all files, and of the state and the logs of Lockstep's own actors. No other format is opened.
+    package static let format: UInt64 = 7
 
     package var owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
@@ -44,11 +44,6 @@ package struct Manifest: Sendable, Codable {
     package init(owner: LogOwner, identity: UInt64) {
         self.owner = owner
         self.identity = identity
-    }
-
-    /// The first format that can hold this manifest. A directory without stored maps thus stays readable for earlier releases.
-    var leastFormat: UInt64 {
-        groups.values.lazy.flatMap(\.snapshots).allSatisfy(\.databaseFiles.isEmpty) ? 5 : Self.format
     }
 
     /// The names of the files that are in use.

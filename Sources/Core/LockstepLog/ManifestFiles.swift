@@ -17,14 +17,10 @@ struct ManifestFiles {
         static let end = 48
     }
 
-    /// The first format that has amendments. Before it, the manifest followed the revision.
-    private static let firstFormatWithParts: UInt64 = 5
-
     /// The contents that this process has written to both files.
     private struct Written {
         /// The size of the first part, which is the whole manifest.
         let wholeSize: Int
-        var format: UInt64 = 0
         var partsSize = 0
         var partsChecksum: UInt64 = 0
         var headerChecksum: UInt64 = 0
@@ -77,10 +73,9 @@ struct ManifestFiles {
             buffer[word: Header.checksum] == buffer.checksum(of: Header.size..<size)
         else { return nil }
         let format = buffer[word: Header.format]
+        guard format >= Manifest.format else { throw .olderFormat(disk.path, format: format) }
         guard format <= Manifest.format else { throw .newerFormat(disk.path, format: format) }
-        let hasParts = format >= Self.firstFormatWithParts
-        let manifest = hasParts ? decodeParts(in: buffer) : coding.decode(Array(buffer[Header.commonEnd..<size]))
-        return manifest.map { ($0, buffer[word: Header.revision]) }
+        return decodeParts(in: buffer).map { ($0, buffer[word: Header.revision]) }
     }
 
     /// Returns the manifest of a file with all its amendments; nil if any part is damaged.
@@ -134,7 +129,6 @@ struct ManifestFiles {
         part.append(bytes)
         var next = former ?? Written(wholeSize: part.count)
         let offset = Header.end + next.partsSize
-        next.format = max(next.format, manifest.leastFormat)
         next.partsSize += part.count
         next.partsChecksum = part.checksum(of: 0..<part.count, after: next.partsChecksum)
         revision += 1
@@ -142,7 +136,7 @@ struct ManifestFiles {
         let header = BlockBuffer()
         header.append(zeros: Header.end)
         header[word: Header.size] = UInt64(Header.end)
-        header[word: Header.format] = next.format
+        header[word: Header.format] = Manifest.format
         header[word: Header.revision] = revision
         header[word: Header.partsSize] = UInt64(next.partsSize)
         header[word: Header.partsChecksum] = next.partsChecksum

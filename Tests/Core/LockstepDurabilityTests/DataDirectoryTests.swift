@@ -105,6 +105,43 @@ struct DataDirectoryTests {
         }
     }
 
+    @Test("A directory of an older format is refused with both formats, and none of its bytes changes")
+    func olderFormat() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "a")[0].add(1)
+            await cluster.crash()
+            let directory = cluster.directory(of: "a")
+            let older = Manifest.format - 1
+            for name in ["manifest-a", "manifest-b"] { try setFormat(older, ofManifestAt: "\(directory)/\(name)") }
+            let before = try cluster.files(of: "a")
+
+            let error = await #expect(throws: LockstepError.self) { _ = try await cluster.start("a") }
+            #expect(error?.code == .incompatible)
+            for part in ["\"\(directory)\"", "older format \(older)", "needs format \(Manifest.format)", "move"] {
+                #expect(error?.message.contains(part) == true, "\(part)")
+            }
+            // Backups, mirrors, witnesses and the `log` commands open their directories in these ways.
+            for access in [LogStore.Access.read, .write] {
+                #expect(throws: LogError.olderFormat(directory, format: older)) {
+                    _ = try LogStore.open(LocalDisk(directory), access)
+                }
+            }
+            #expect(try cluster.files(of: "a") == before)
+        }
+    }
+
+    /// Replaces the format in the header of a manifest, and the header's checksum. The header begins with the words checksum, size and format.
+    private func setFormat(_ format: UInt64, ofManifestAt path: String) throws {
+        var bytes = try Data(contentsOf: URL(filePath: path))
+        bytes.withUnsafeMutableBytes { (header: UnsafeMutableRawBufferPointer) in
+            let size = Int(header.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
+            header.storeBytes(of: format, toByteOffset: 16, as: UInt64.self)
+            let checked = Array(header[8..<size])
+            header.storeBytes(of: UInt64(lockstep_crc32c(0, checked, checked.count)), as: UInt64.self)
+        }
+        try bytes.write(to: URL(filePath: path))
+    }
+
     @Test("A data directory of a newer format is refused")
     func newerFormat() async throws {
         try await DurableCluster.with { cluster in

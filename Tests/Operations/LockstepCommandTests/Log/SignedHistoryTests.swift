@@ -36,17 +36,6 @@ struct SignedHistoryTests {
         #expect(throws: SignatureError.self) { try VerifierKey(key.text) }
     }
 
-    /// The fixture is the backup of a `Notebook` with one text in a snapshot and two in a segment. Never write it again.
-    @Test("A history that an earlier release has signed with the system's libcrypto is still valid")
-    func earlierHistoryIsValid() async throws {
-        let fixture = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Fixtures/SignedByLibcrypto")
-        try FileManager.default.copyItem(at: fixture, to: URL(filePath: logs[""]))
-        try await logs.expect("verify @backup --keys @a.pub", says: "0 to 3 are intact, and signed up to version 3")
-
-        try logs.alter("in a segment", in: "backup", files: "segment", keepingChecksums: true)
-        try await logs.expect("verify @backup --keys @a.pub", code: 4, says: "are not those that were signed")
-    }
-
     @Test("A history stays signed through retention, a restart, catching up by a snapshot, and a backup")
     func staysSigned() async throws {
         let signing = try await makeKey()

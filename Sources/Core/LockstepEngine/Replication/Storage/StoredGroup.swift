@@ -302,7 +302,7 @@ extension LockstepError {
             switch error {
             case .failed, .damaged, .replaced: .storageFailed
             case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup, .superseded: .invalidConfiguration
-            case .newerFormat: .incompatible
+            case .olderFormat, .newerFormat: .incompatible
             }
         self.init(code, error.description, cause: error)
     }
