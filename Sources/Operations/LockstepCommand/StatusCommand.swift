@@ -19,7 +19,7 @@ struct StatusCommand: ParsableCommand {
     @Option(help: "The name of the cluster. By default, the nodes of all clusters are shown.")
     var cluster: String?
 
-    @Flag(help: "Print one line of JSON for each node.")
+    @Flag(help: "Print one line of JSON for each node, as its monitoring port answers at /status.json.")
     var json = false
 
     @Flag(
@@ -28,8 +28,12 @@ struct StatusCommand: ParsableCommand {
     )
     var hash = false
 
-    @Flag(help: "Also print the methods of each group. The JSON always has them.")
+    @Flag(help: "Also print the methods of each group.")
     var methods = false
+
+    func validate() throws {
+        if json, hash || methods { throw ValidationError("--json cannot be combined with --hash or --methods.") }
+    }
 
     func run() throws {
         let addresses = try StatusAddress.all(in: cluster)
@@ -41,11 +45,13 @@ struct StatusCommand: ParsableCommand {
                 continue
             }
             do {
+                // Only a member has a status, so this also decides the exit code of --json.
                 let status = try NodeStatus(at: address, hashingState: hash)
-                Terminal.writeLine(
-                    try json
-                        ? status.json.line()
-                        : status.text(rates: try rates(since: status, at: address), listsMethods: methods))
+                if json {
+                    Terminal.write(try StatusDocument.encoded(at: address))
+                } else {
+                    Terminal.writeLine(status.text(rates: try rates(since: status, at: address), listsMethods: methods))
+                }
             } catch let failure as LockstepError {
                 let error = absence(of: address) ?? failure
                 isComplete = false
@@ -98,6 +104,16 @@ struct NoNodes: Error, CustomStringConvertible {
     var description: String {
         let name = cluster.map { " of a cluster \"\($0)\"" } ?? ""
         return "No node\(name) runs on this host as this user. Start one, or ask as the user that runs it."
+    }
+}
+
+extension JoinProgress {
+    fileprivate func json(of address: StatusAddress) -> JSONObject {
+        let joining: JSONObject = [
+            "present": present, "expected": expected, "missing": missing, "missingSeeds": missingSeeds,
+            "withoutMajority": withoutMajority, "keptOut": keptOut,
+        ]
+        return ["cluster": address.cluster, "node": address.node, "joining": joining]
     }
 }
 

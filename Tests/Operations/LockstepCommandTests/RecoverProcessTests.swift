@@ -89,7 +89,7 @@ final class RecoverProcessTests: Sendable {
             let text = try await status(once: "waits for the data directories of b")
             #expect(
                 text.contains("recovering") && text.contains("held by a, b; on this disk: version 1 of "), "\(text)")
-            try await status("--json", once: "snapshotVersion")
+            try await status("--json", once: #""name":"counter""#)
             try await recover(says: "wait for b.", "add --accept-loss")
             try await recover("--accept-loss", says: "\"counter\" goes on")
             #expect(try await counter.next() == 2)

@@ -41,8 +41,8 @@ struct StatusProcessTests {
             #expect(node["cluster"] as? String == cluster)
             #expect((node["members"] as? [Any])?.count == 2)
             let group = try #require((node["groups"] as? [[String: Any]])?.first)
-            let status = try #require(group["status"] as? [String: Any])
-            #expect(status["isActive"] as? Bool == true && status["divergence"] is NSNull)
+            #expect(node["state"] as? String == "member")
+            #expect(group["name"] is String && group["divergence"] == nil)
         }
         demo.kill()
         _ = try await demo.finish(within: processTimeout)

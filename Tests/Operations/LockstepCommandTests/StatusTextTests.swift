@@ -34,7 +34,6 @@ struct StatusTextTests {
             cluster: "shop", began: nil, view: 1, rank: 0, members: members, changes: [], pollers: [], rdma: nil,
             groups: [], tolerance: GroupStatus.FailureTolerance(failures: 1, limitingGroup: nil))
         #expect(status.text().contains("the cluster tolerates 1 more failure\n"))
-        #expect(try status.json.line().hasMembers(#""tolerance":{"failures":1,"limitingGroup":null}"#))
         status.hearsMajority = false
         #expect(status.text().contains("a (process 7), b (NOT HEARD, process 7)"))
         #expect(status.text().contains("no majority is heard. Start the missing nodes or repair the network"))

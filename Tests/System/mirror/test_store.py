@@ -99,7 +99,7 @@ class Region(Store):
         return until(read)[0]
 
     def group(self, name):
-        return next(group["status"] for group in self.status()["groups"] if group["group"] == name)
+        return next(group for group in self.status()["groups"] if group["name"] == name)
 
     def save(self):
         assert "OK" in [self.connect(node)("SAVE") for node in range(3)]
@@ -109,11 +109,12 @@ class Region(Store):
 
     def wait_for_mirror(self, node=0):
         """Waits until the cut has all updates that were answered before this call."""
-        start = time.monotonic()
+        start = time.time()
 
         def has_caught_up():
             assert self.processes["mirror"].poll() is None, self.log("mirror")
-            return time.monotonic() - start > self.status(node)["mirror"]["lagSeconds"]
+            status = self.status(node)
+            return status["time"] - status["mirror"]["lagSeconds"] > start
 
         until(has_caught_up, interval=0.2)
 
@@ -287,7 +288,7 @@ def test_a_forced_promotion_during_a_resize_has_every_key_and_no_half_of_a_trans
         mirrored = until(lambda: transfers.answered)
         region.wait_for_mirror()
 
-        first = region.group("store")["storage"]["version"]
+        first = region.group("store")["log"]["version"]
         entries = region.group("store/0")["entries"]
         resize = region.spawn("resize", "shards", "resize", "store", f"--to={after}")
         until(lambda: abs(region.group("store/0")["entries"] - entries) > entries // 10)
@@ -362,7 +363,7 @@ def test_a_planned_promotion_has_the_added_shards_of_nodes_that_have_restarted_w
         region.kill("witness", 0, 1, 2)
         for node in range(3):
             region.start(node)
-        until(lambda: "store/3" in [group["group"] for group in region.status()["groups"]])
+        until(lambda: "store/3" in [group["name"] for group in region.status()["groups"]])
         region.run(*region.promotion())
         del region.processes["witness"]
         region.take_over()

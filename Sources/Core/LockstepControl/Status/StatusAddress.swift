@@ -25,6 +25,9 @@ package struct StatusAddress: Hashable {
     /// The address at which the same node serves its problems.
     package var problems: String { "lockstep-doctor/\(getuid())/\(cluster)/\(node)" }
 
+    /// The address at which the same node serves its status as JSON.
+    package var document: String { "lockstep-json/\(getuid())/\(cluster)/\(node)" }
+
     private static var joiningPrefix: String { "lockstep-joining/\(getuid())/" }
     private static var prefix: String { "lockstep-status/\(getuid())/" }
 

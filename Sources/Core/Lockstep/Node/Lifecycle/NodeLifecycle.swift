@@ -75,10 +75,16 @@ final class NodeLifecycle: Sendable {
             guard let bytes = try? WireWriter.bytes(of: await monitor.report().problems) else { return }
             await StatusMessage.send(bytes, to: socket)
         }
+        let document = HostServer.Service(at: address.document) { [monitor] socket in
+            // Without an answer, the command reports `noAnswer`.
+            guard let text = try? StatusDocument(await monitor.report()).encoded() else { return }
+            await StatusMessage.send(WireWriter.bytes(ofPlain: text), to: socket)
+        }
+        let services = statuses + [orders, problems, document]
         do {
-            let server = try HostServer(statuses + [orders, problems])
+            let server = try HostServer(services)
             hostServer.withLock { $0 = server }
-            monitor.follow(statuses + [orders, problems])
+            monitor.follow(services)
         } catch {
             logger.warning("`lockstep status` cannot ask this node", metadata: ["reason": "\(error)"])
         }

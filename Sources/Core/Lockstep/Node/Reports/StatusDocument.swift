@@ -1,11 +1,9 @@
 import FoundationEssentials
-import Lockstep
 
-/// The answer to `/status.json`, which the live page shows. Times are in seconds, and points in time in seconds since 1970.
+/// The status of a node as JSON: the answer to `/status.json`, which the live page shows, and a line of `lockstep status --json`.
 ///
-/// The document shows a `NodeReport`, which is cheap enough to take every second, and may change with the page. `lockstep status --json`
-/// shows a `NodeStatus`, which asks every replica, and keeps its keys.
-struct StatusDocument: Encodable {
+/// Times are in seconds, and points in time in seconds since 1970. An absent value is left out.
+package struct StatusDocument: Encodable {
     private let cluster, node, state: String
     private let time: Double
     private let ready, hearsMajority, isKeptOut: Bool
@@ -31,7 +29,7 @@ struct StatusDocument: Encodable {
         let table: NodeStatus.GaugeTable
     }
 
-    init(_ report: NodeReport) {
+    package init(_ report: NodeReport) {
         cluster = report.cluster
         node = report.node
         state = report.state.rawValue
@@ -64,7 +62,9 @@ struct StatusDocument: Encodable {
         groups = report.groups.map(Group.init)
         disk = report.disk.map { Disk(path: $0.path, writtenBytes: $0.writtenBytes, writes: Histogram($0.writes)) }
         mirror = report.mirror.map {
-            Mirror(fence: "\($0.policy)", isConnected: $0.isConnected, lagSeconds: $0.lagSeconds, lagBytes: $0.lagBytes)
+            Mirror(
+                fence: "\($0.policy)", isConnected: $0.isConnected, lagSeconds: $0.lagSeconds, lagBytes: $0.lagBytes,
+                lacksWitness: $0.lacksWitness, obstacle: $0.obstacle, refusal: $0.refusal)
         }
         resources = report.resources.map {
             Resource(resource: $0.kind.rawValue, group: $0.group, used: $0.used, limit: $0.limit)
@@ -72,10 +72,19 @@ struct StatusDocument: Encodable {
     }
 
     /// Returns the document as one line of JSON.
-    func encoded() throws -> String {
+    package func encoded() throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
+    }
+
+    /// Asks a node of this host and user for its encoded document. It blocks until there is an answer.
+    package static func encoded(at address: StatusAddress) throws(LockstepError) -> String {
+        do {
+            return try WireReader.value(in: StatusMessage.ask(at: address.document))
+        } catch {
+            throw StatusMessage.noAnswer(of: address, error)
+        }
     }
 
     private struct Tolerance: Encodable {
@@ -109,6 +118,8 @@ struct StatusDocument: Encodable {
         let isConnected: Bool
         let lagSeconds: Double
         let lagBytes: Int
+        let lacksWitness: Bool
+        let obstacle, refusal: String?
     }
 
     private struct Poller: Encodable {
