@@ -13,7 +13,7 @@ NUMBERS = {
     "seed": (int, "the seed of random faults and commands"),
     "seconds": (float, "how long the faults of a store or of streams last"),
     "minutes": (float, "how long a soak or the full load lasts"),
-    "rounds": (int, "how often the tests of mounts, of transactions and of power cuts repeat their faults"),
+    "rounds": (int, "how often the tests of mounts, transactions, power cuts and waves repeat their faults"),
     "shards": (int, "the shards of a store under faults, or beside Valkey"),
     "commands": (int, "the number of random commands beside Valkey"),
     "keys": (int, "the keys of the largest mirrored store or stored map"),

@@ -86,13 +86,13 @@ class Host:
         self.create()
 
     def create(self):
-        number = int(self.address.rpartition(".")[2])
+        self.hardware_address = f"02:00:00:00:00:{int(self.address.rpartition('.')[2]):02x}"
         segments = "" if self._has_offload else "gso_max_segs 1"
         run(f"ip netns add {self.name}")
         run(f"ip link add name {self.name} up master {self.network.name} type veth peer name eth0 netns {self.name}")
         self._ip(f"address add {self.address}/24 dev eth0")
         # A host that is created again keeps its hardware address, which its peers remember.
-        self._ip(f"link set eth0 address 02:00:00:00:00:{number:02x} {segments} up")
+        self._ip(f"link set eth0 address {self.hardware_address} {segments} up")
         self._ip("link set lo up")
 
     def remove_link(self):
@@ -133,6 +133,13 @@ class Host:
 
     def unblock_all(self):
         self._ip("route flush type blackhole")
+
+    def lose_packets_to(self, other):
+        """Sends the packets for another host to a hardware address that no host has. Unlike with `block`, the sender gets no error."""
+        self._ip(f"neighbour replace {other.address} lladdr 02:00:00:00:01:00 dev eth0")
+
+    def deliver_packets_to(self, other):
+        self._ip(f"neighbour replace {other.address} lladdr {other.hardware_address} dev eth0")
 
     def _ip(self, line):
         run(f"ip -n {self.name} {line}")
