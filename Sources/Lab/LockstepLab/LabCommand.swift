@@ -13,13 +13,12 @@ struct LabCommand: AsyncParsableCommand {
         commandName: "lockstep-lab",
         abstract: "Measure Lockstep, and test it under faults.",
         discussion: """
-            'perf' measures, 'sim' runs the protocols in a deterministic simulator, and 'soak' kills, stops and partitions \
+            'perf' measures, 'sim' runs the protocols in a deterministic simulator, and 'soak' kills, stops and restarts \
             real processes. To operate a cluster, use the command 'lockstep'.
             """,
         subcommands: [
             PerfCommand.self, SimCommand.self, SoakCommand.self, ReductionsCommand.self, FleetWorkerCommand.self,
             FleetClientCommand.self,
-            JournalProcessCommand.self,
         ]
     )
 }

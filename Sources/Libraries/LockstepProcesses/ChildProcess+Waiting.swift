@@ -11,6 +11,16 @@ extension ChildProcess {
         _ = poll(&watched, nfds_t(watched.count), Int32(min(max(0, limit / .milliseconds(1)), Double(Int32.max))))
     }
 
+    /// Blocks the thread until the output ends or the deadline has passed, and returns the lines.
+    package func lines(until deadline: ContinuousClock.Instant) -> [String] {
+        var lines: [String] = []
+        while !isAtEnd, .now < deadline {
+            Self.wait(for: [self], upTo: .milliseconds(100))
+            lines += newLines()
+        }
+        return lines
+    }
+
     /// Waits for a matching line, and drops earlier lines.
     public func line(
         within limit: Duration,

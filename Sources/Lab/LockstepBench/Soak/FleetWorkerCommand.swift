@@ -38,18 +38,3 @@ package struct FleetWorkerCommand: AsyncParsableCommand {
         }
     }
 }
-
-/// One member or client of `lockstep-lab soak --hosts`.
-package struct JournalProcessCommand: AsyncParsableCommand {
-    package static let configuration = CommandConfiguration(
-        commandName: JournalProcess.command,
-        abstract: "Be a member or a client on a host of a soak. Started by other commands of 'lockstep'.",
-        shouldDisplay: false
-    )
-
-    @Argument(parsing: .captureForPassthrough) var words: [String]
-
-    package init() {}
-
-    package func run() async throws { try await JournalProcess(words).run() }
-}

@@ -23,11 +23,6 @@ package struct SoakCommand: ParsableCommand {
             With --rolling one member after the other gets SIGTERM and is started again. No call of a client or of a staying \
             member may fail, and the leaving member must answer its calls in flight.
 
-            With --hosts each member of a durable group has a network namespace of its own, and so have two clients. \
-            Waves of faults kill, stop and restart any number of hosts, and partition the network. After each wave the \
-            network heals and the dead hosts of some majority are started. Then the cluster must answer every member and \
-            client without an operator. This needs root and iproute2.
-
             The events of a cluster follow from its seed, the moments when processes get to run do not. The exit code \
             is 1 if anything was wrong; then the seed and the last events are printed.
             """
@@ -65,24 +60,9 @@ package struct SoakCommand: ParsableCommand {
     @Option(help: "With --durable or --rolling: end after so many restarts of all members, and not after --minutes.")
     var restarts: Int?
 
-    @Option(
-        help: "Run on this many hosts, 3 to 9, which are network namespaces, and check that the cluster comes back.")
-    var hosts: Int?
-
-    @Option(help: "With --hosts: end after so many faults, and not after --minutes.")
-    var faults: Int?
-
-    @Option(parsing: .upToNextOption, help: "With --hosts: inject only these kinds of faults.")
-    var only: [HostFault] = []
-
-    @Option(help: "With --hosts: the members' failureTimeout in milliseconds, for a busy machine. Without it 100.")
-    var failureTimeout: Int?
-
     @OptionGroup var output: ReportOutput
 
-    /// The members' `failureTimeout` with `--hosts`, in milliseconds.
-    private static let defaultFailureTimeout = 100
-    /// The client processes of the soaks that have any on this host.
+    /// The client processes of the soaks that have any.
     private static let clients = 2
 
     private var members: Int { size ?? (durable || rolling ? 3 : 5) }
@@ -103,31 +83,13 @@ package struct SoakCommand: ParsableCommand {
         if durable, coordination || tcp || canary {
             throw ValidationError("--durable cannot be combined with --coordination, --tcp or --canary.")
         }
-        try validateHosts()
-    }
-
-    private func validateHosts() throws {
-        guard let hosts else {
-            if faults == nil, only.isEmpty, failureTimeout == nil { return }
-            throw ValidationError("--faults, --only and --failure-timeout need --hosts.")
-        }
-        try ValidationError.check(hosts, in: 3...9, named: "--hosts")
-        if let faults { try ValidationError.check(faults, in: 1...1_000_000, named: "--faults") }
-        if let failureTimeout { try ValidationError.check(failureTimeout, in: 20...5000, named: "--failure-timeout") }
-        if size != nil || pollers != 1 || coordination || tcp || canary || durable || rolling {
-            throw ValidationError(
-                "--hosts cannot be combined with --members, --pollers, --coordination, --tcp, --canary, --durable or --rolling."
-            )
-        }
     }
 
     package func run() throws {
         Interruption.watch()
         let seed = seed ?? UInt64(UInt32.random(in: .min ... .max))
         let report =
-            if let hosts {
-                try soakHosts(hosts, from: seed)
-            } else if rolling {
+            if rolling {
                 try soakRolling(from: seed)
             } else if durable {
                 try soakDurable(from: seed)
@@ -145,13 +107,13 @@ package struct SoakCommand: ParsableCommand {
         let setup = Fleet.Setup(
             members: members, pollers: pollers, tolerated: [FleetWorker.excluded], sharesMore: coordination,
             mixesCalls: true, clients: Self.clients, isOverTCP: tcp, usesCanary: canary)
-        let report = SoakReport(.members(members), counting: WaveCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: WaveCluster.counts, seed: seed, options: fleetOptions)
         try Soak(limit: limit, report: report).run { try WaveCluster(setup, seed: $0, reportingTo: report) }
         return report
     }
 
     private func soakDurable(from seed: UInt64) throws -> SoakReport {
-        let report = SoakReport(.members(members), counting: DurableCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: DurableCluster.counts, seed: seed, options: fleetOptions)
         try Soak(limit: limit, report: report).run {
             try DurableCluster(seed: $0, members: members, pollers: pollers, reportingTo: report)
         }
@@ -163,30 +125,17 @@ package struct SoakCommand: ParsableCommand {
             members: members, pollers: pollers, mixesCalls: true, clients: Self.clients, isOverTCP: tcp,
             dataFolder: durable ? try TemporaryFolder() : nil)
         setup.isStrict = true
-        let report = SoakReport(.members(members), counting: RollingCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: RollingCluster.counts, seed: seed, options: fleetOptions)
         try Soak(limit: limit, report: report).run { _ in try RollingCluster(setup, reportingTo: report) }
         return report
     }
 
-    private func soakHosts(_ hosts: Int, from seed: UInt64) throws -> SoakReport {
-        let setup = HostCluster.Setup(
-            hosts: hosts, kinds: only.isEmpty ? HostFault.allCases : only,
-            failureTimeout: failureTimeout ?? Self.defaultFailureTimeout, faults: faults)
-        var options = ["--hosts", "\(hosts)", "--faults", "\(HostCluster.faultsMax)"]
-        if !only.isEmpty { options += ["--only"] + only.map(\.rawValue) }
-        if let failureTimeout { options += ["--failure-timeout", "\(failureTimeout)"] }
-        let report = SoakReport(.hosts(hosts), counting: HostCluster.counts, seed: seed, options: options)
-        try Soak(limit: limit, report: report).run { try HostCluster(setup, seed: $0, reportingTo: report) }
-        return report
-    }
-
     private var limit: Soak.Limit {
-        if let faults { return .count(.faults, UInt64(faults)) }
         if let restarts { return .count(.restarts, UInt64(restarts)) }
         return .seconds(60 * minutes)
     }
 
-    /// The options that shape a cluster on this host, as they are written.
+    /// The options that shape a cluster, as they are written.
     private var fleetOptions: [String] {
         var words = ["--members", "\(members)"]
         if pollers != 1 { words += ["--pollers", "\(pollers)"] }

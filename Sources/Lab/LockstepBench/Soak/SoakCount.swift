@@ -13,9 +13,6 @@ enum SoakCount: String {
     /// Members that ended by themselves with the exit code that asks for a restart.
     case exclusions
 
-    // The faults that the soak gives to hosts.
-    case faults, waves, outages
-
     // The results of the checks.
     case acknowledged, lost, duplicated
     /// Results and answers given to callers that differ from the replicas'.
@@ -26,7 +23,7 @@ enum SoakCount: String {
     /// The name of the count's row in the report.
     var title: String {
         switch self {
-        case .kills, .stops, .cuts, .leaves, .joins, .faults, .waves, .outages, .lost: rawValue
+        case .kills, .stops, .cuts, .leaves, .joins, .lost: rawValue
         case .falseSuspicions: "members left out without a fault"
         case .restarts: "restarts of all"
         case .partialKills: "kills of one or two"

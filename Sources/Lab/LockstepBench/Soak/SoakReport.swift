@@ -3,13 +3,7 @@ import LockstepFleet
 
 /// The events and the verdicts of all clusters of a soak.
 final class SoakReport: PrintableReport {
-    /// The size of the clusters, as the heading and the JSON give it.
-    enum Size {
-        case members(Int)
-        case hosts(Int)
-    }
-
-    private let size: Size
+    private let memberCount: Int
     /// The counts that this kind of soak reports. The progress line shows the first.
     private let reported: [SoakCount]
     /// The seed of the first cluster. Each further cluster has the next.
@@ -31,14 +25,12 @@ final class SoakReport: PrintableReport {
     var longestLeave: Duration?
     /// With `--durable`, the reason why no small file system could be mounted.
     var mountFailure: String?
-    /// With `--hosts`, how the clusters came back.
-    var recoveries: HostRecoveries?
 
     /// The most events that a report keeps: all those of a durable cluster, and the last waves of the others.
     private static let storyMax = 120
 
-    init(_ size: Size, counting reported: [SoakCount], seed: UInt64, options: [String]) {
-        self.size = size
+    init(members memberCount: Int, counting reported: [SoakCount], seed: UInt64, options: [String]) {
+        self.memberCount = memberCount
         self.reported = reported
         self.seed = seed
         self.options = options
@@ -87,23 +79,17 @@ final class SoakReport: PrintableReport {
 
     private var heading: String {
         let number = clusters == 1 ? "One cluster" : "\(clusters.spelled.capitalizedFirst) clusters"
-        let place =
-            switch size {
-            case .members(let count): "of \(count) members"
-            case .hosts(let count): "on \(count) hosts"
-            }
-        return "\(number) \(place), for \(seconds.fixed(0)) s from seed \(seed):"
+        return "\(number) of \(memberCount) members, for \(seconds.fixed(0)) s from seed \(seed):"
     }
 
     private var rows: [(title: String, value: String)] {
         var rows = reported.map { (title: $0.title, value: self[$0].grouped) }
         if let longestLeave { rows.append(("longest leave", "\((longestLeave / .milliseconds(1)).fixed(0)) ms")) }
-        if let recoveries { rows += recoveries.rows }
         return rows
     }
 
     private var notes: [String] {
-        var notes = recoveries?.notes ?? []
+        var notes: [String] = []
         if self[.falseSuspicions] > 0 {
             notes.append("This host is too busy for the time in which a member has to answer.")
         }
@@ -126,15 +112,11 @@ final class SoakReport: PrintableReport {
         var members: [(String, any Encodable)] = [
             ("seconds", seconds), ("seed", seed), ("clusters", clusters), ("violation", violation),
             ("failedSeed", hasFailed ? currentSeed : nil), ("story", hasFailed ? story : []), ("folder", keptFolder),
+            ("members", memberCount),
         ]
-        switch size {
-        case .members(let count): members.append(("members", count))
-        case .hosts(let count): members.append(("hosts", count))
-        }
         for count in reported { members.append((count.rawValue, self[count])) }
         if reported.contains(.fullDisks) { members.append(("mountFailure", mountFailure)) }
         if let longestLeave { members.append(("longestLeaveSeconds", longestLeave / .seconds(1))) }
-        if let recoveries { members += recoveries.jsonMembers }
         return JSONObject(members: members)
     }
 }

@@ -31,9 +31,6 @@ struct SoakProcessTests {
         "The soak command rejects an option that is out of range",
         arguments: [
             (["--members", "2"], "--members must be from 3 to 16, not 2."),
-            (["--hosts", "2"], "--hosts must be from 3 to 9, not 2."),
-            (["--faults", "5"], "--faults, --only and --failure-timeout need --hosts."),
-            (["--hosts", "5", "--durable"], "--hosts cannot be combined with"),
             (["--minutes", "0"], "--minutes must be more than 0 and at most 10080, not 0.0."),
             (["--minutes", "nan"], "--minutes must be more than 0 and at most 10080, not nan."),
         ])

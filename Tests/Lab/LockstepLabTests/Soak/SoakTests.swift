@@ -43,7 +43,7 @@ private final class ScriptedCluster: SoakCluster {
 @Suite("The driver and the report of a soak")
 struct SoakTests {
     private let report = SoakReport(
-        .members(5), counting: WaveCluster.counts, seed: 9, options: ["--members", "5", "--tcp"])
+        members: 5, counting: WaveCluster.counts, seed: 9, options: ["--members", "5", "--tcp"])
 
     @Test("A soak gives each cluster the next seed, stops at its limit, and sums the counts")
     func addsUpClusters() throws {

@@ -3,14 +3,12 @@ import LockstepConsole
 import LockstepCoreTesting
 import LockstepFleet
 
-/// A network namespace for each machine, and one for a router between them that can drop packets in silence.
+/// A network namespace for each machine, and one for a router between them.
 ///
 /// The namespaces are removed when the network is released, or else when this process ends, also by SIGKILL.
 final class HostNetwork {
     private let prefix = "lockstep-\(getpid())"
     private let machines: [Int]
-    private var cuts: [HostCut] = []
-    private var unplugged: Set<Int> = []
     /// The process that removes the namespaces if this process is killed.
     private var janitor: ChildProcess?
 
@@ -21,16 +19,11 @@ final class HostNetwork {
             "/bin/sh",
             ["-c", "trap '' INT TERM HUP PIPE; while kill -0 $PPID; do sleep 1; done 2>/dev/null; \(removal)"])
         do {
-            // The filter for reverse paths would turn the loss of one direction into the loss of both.
-            // Listing the rules fails on a kernel that cannot drop packets by rule.
             try Self.run(
                 """
                 ip netns add \(router)
-                ip netns exec \(router) sh -ec 'cd /proc/sys/net/ipv4; echo 1 >ip_forward
-                    echo 0 >conf/all/rp_filter; echo 0 >conf/default/rp_filter'
+                ip netns exec \(router) sh -ec 'echo 1 >/proc/sys/net/ipv4/ip_forward'
                 ip -n \(router) link set lo up
-                ip -n \(router) route add blackhole default
-                ip -n \(router) rule list
                 \(machines.map(plugging).joined(separator: "\n"))
                 """)
         } catch let failure as ProgramFailure {
@@ -44,20 +37,10 @@ final class HostNetwork {
 
     static func address(of machine: Int) -> String { "10.77.\(machine).1" }
 
-    /// Starts this program on a machine. A machine that was unplugged boots anew, and knows none of its connections.
+    /// Starts this program on a machine.
     func start(_ arguments: [String], on machine: Int) throws -> ChildProcess {
-        if unplugged.remove(machine) != nil {
-            try Self.run("ip -n \(router) link delete to\(machine); ip netns delete \(namespace(of: machine))")
-            try Self.run(plugging(machine))
-        }
         let program = "/proc/\(getpid())/exe"
         return try ChildProcess("/usr/bin/env", ["ip", "netns", "exec", namespace(of: machine), program] + arguments)
-    }
-
-    /// Takes a machine's link down until its next start. The router drops the packets for it, and sends no error.
-    func unplug(_ machine: Int) throws {
-        unplugged.insert(machine)
-        try Self.run("ip -n \(router) link set to\(machine) down")
     }
 
     /// Limits the link of each machine, in each direction.
@@ -68,30 +51,6 @@ final class HostNetwork {
                 "tc -n \(namespace(of: machine)) qdisc add dev cable \(limit); tc -n \(router) qdisc add dev to\(machine) \(limit)"
             )
         }
-    }
-
-    func add(_ cut: HostCut) throws { try change(to: cuts + [cut]) }
-
-    /// Ends a cut. A path that another cut shares stays cut.
-    func remove(_ cut: HostCut) throws {
-        var rest = cuts
-        if let index = rest.firstIndex(of: cut) { rest.remove(at: index) }
-        try change(to: rest)
-    }
-
-    /// Ends all cuts.
-    func heal() throws { try change(to: []) }
-
-    private func change(to next: [HostCut]) throws {
-        let before = Set(cuts.flatMap(\.paths))
-        let after = Set(next.flatMap(\.paths))
-        cuts = next
-        let rules = before.symmetricDifference(after).map { path in
-            let verb = after.contains(path) ? "add" : "delete"
-            return
-                "rule \(verb) from \(Self.address(of: path.from)) to \(Self.address(of: path.to)) priority 1 blackhole"
-        }
-        if !rules.isEmpty { try Self.run("echo '\(rules.joined(separator: "\n"))' | ip -n \(router) -batch -") }
     }
 
     // MARK: - Scripts
@@ -128,17 +87,5 @@ final class HostNetwork {
         guard shell.isAtEnd, shell.waitForExit().isSuccess else {
             throw ProgramFailure("A command for the network failed: \(lines.joined(separator: " "))")
         }
-    }
-}
-
-extension ChildProcess {
-    /// Blocks the thread until the output ends or the deadline has passed, and returns the lines.
-    func lines(until deadline: ContinuousClock.Instant) -> [String] {
-        var lines: [String] = []
-        while !isAtEnd, .now < deadline {
-            ChildProcess.wait(for: [self], upTo: .milliseconds(100))
-            lines += newLines()
-        }
-        return lines
     }
 }
