@@ -103,7 +103,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 
     private func value<Value: Decodable>(of outcome: ItemQueue.Outcome?) throws -> Value {
         guard let outcome else { throw LockstepError.lost(key) }
-        if outcome.wasRemoved == true {
+        if outcome.wasRemoved {
             throw LockstepError(
                 .failed, "An item of \"\(key)\" was removed before it was done. Add it again if it is still needed.")
         }

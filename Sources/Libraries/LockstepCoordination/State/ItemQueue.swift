@@ -31,8 +31,8 @@ struct ItemQueue: Codable, Sendable, Equatable {
         let result: [UInt8]?
         /// The reason why the item is dead; nil if it was done.
         let failure: String?
-        /// True if the item was removed before it was done. It is optional, because earlier snapshots lack it.
-        var wasRemoved: Bool?
+        /// True if the item was removed before it was done.
+        var wasRemoved = false
     }
 
     /// The consequence of a failure.
@@ -231,7 +231,6 @@ extension ItemQueue {
         items = try fields.decode(SortedItems.self, forKey: .items)
         paused = try fields.decode(ReplicatedSortedMap<UInt64, Item>.self, forKey: .paused)
         handed = try fields.decode(ReplicatedArray<Handed>.self, forKey: .handed)
-        // Earlier snapshots have the dead items in the order of their deaths.
         dead = try fields.decode(SortedItems.self, forKey: .dead)
         outcomes = try fields.decode(ReplicatedArray<Outcome>.self, forKey: .outcomes)
         waiting = try fields.decode(Deque<Party>.self, forKey: .waiting)

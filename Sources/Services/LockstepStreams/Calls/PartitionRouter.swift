@@ -77,7 +77,7 @@ final class PartitionRouter: Sendable {
     }
 
     private nonisolated(nonsending) func describe(_ names: [String]?) async throws -> StreamCoordinator.Catalogue {
-        try await retrying { try await coordinator.describe(names.map { Array(Set($0)) }) }
+        try await coordinator.describe(names.map { Array(Set($0)) })
     }
 
     // MARK: - Partitions

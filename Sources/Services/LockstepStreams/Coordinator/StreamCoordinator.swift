@@ -381,7 +381,7 @@ distributed actor StreamCoordinator: ResultAware, GaugeReporting {
     ///   that no consumer sees the positions of a transaction before its records.
     @Query distributed func committed(by group: String, in names: [String]?, marked: Set<Int>) throws -> Committed {
         try groups.checkSpelling(of: group)
-        let chosen = try describe(names).topics
+        let chosen = describe(names).topics
         for (number, decision) in decisions where decision.groups.contains(group) && !marked.contains(number) {
             throw decision
         }
