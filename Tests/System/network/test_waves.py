@@ -279,7 +279,7 @@ def check_answers(store, history, evidence):
         pytest.param(NODES[:MAJORITY], 4, 3, id="a_node_that_is_no_seed_survives"),
     ],
 )
-def test_the_store_serves_again_after_each_wave(seeds, survivor, seed, option, tmp_path):
+def test_the_store_serves_again_after_each_wave(seeds, survivor, seed, option, size, tmp_path):
     plan = Plan(random.Random(option("seed", seed)), seeds, survivor)
     history = History()
     first_answers = []
@@ -292,7 +292,7 @@ def test_the_store_serves_again_after_each_wave(seeds, survivor, seed, option, t
             for writer in writers:
                 load.enter_context(repeating(writer.step, pause=0.1))
             wait_for_service(store, writers)
-            for number in range(option("rounds", 3)):
+            for number in range(size("rounds", short=3, long=15)):
                 print(f"Wave {number + 1}:")
                 wave = plan.next_wave()
                 store.play(wave)
