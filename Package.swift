@@ -171,8 +171,9 @@ let package = Package(
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
+        .executable(name: "lockstep-perf", targets: ["LockstepPerf"]),
         .executable(name: "lockstep-demo", targets: ["LockstepDemo"]),
-        .executable(name: "lockstep-shelf", targets: ["LockstepShelf"]),
+        .executable(name: "lockstep-storage-fixture", targets: ["LockstepStorageFixture"]),
     ],
     traits: [
         .trait(name: "TLS", description: "TLS between hosts. It takes longer to build than all the rest."),
@@ -342,21 +343,27 @@ let package = Package(
                 "LockstepCoreTesting",
                 .argumentParser, .logging,
             ]),
-        .swift(
-            "Lab/LockstepBench",
-            [
-                "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
-                "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepFabric", "LockstepFleet",
-                "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings", "LockstepShards",
-                "LockstepStreams", "LockstepCoreTesting", .argumentParser, .deque, .logging,
-            ]),
         .program(
             "Lab/LockstepLab",
             [
-                "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
-                "LockstepShards", "LockstepSimulation", "LockstepCoreTesting", .argumentParser,
+                "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollectives", "LockstepConsole",
+                "LockstepCoordination",
+                "LockstepCoreTesting", "LockstepFleet", "LockstepLog", "LockstepProtocol", "LockstepSettings",
+                "LockstepShards",
+                "LockstepSimulation", .argumentParser, .logging,
             ]),
-        .program("Lab/LockstepShelf", ["LockstepSettings", "LockstepStorage", .logging]),
+        .program(
+            "Lab/LockstepPerf",
+            [
+                "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
+                "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepCoreTesting",
+                "LockstepFabric",
+                "LockstepFleet", "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings",
+                "LockstepShards",
+                "LockstepStreams", .argumentParser, .deque, .logging,
+            ]),
+        // The node that Tests/System/storage starts.
+        .program("Lab/LockstepStorageFixture", ["LockstepSettings", "LockstepStorage", .logging]),
         .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
 
         // Tests. A target has at most about 4,000 lines, because a changed declaration recompiles all of it. `Lockstep` stands for
@@ -439,13 +446,19 @@ let package = Package(
         .tests(
             "Lab/LockstepLabTests",
             [
-                "Lockstep", "LockstepBench", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet",
-                "LockstepLab", "LockstepTestSupport", "LockstepTesting",
+                "Lockstep", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet", "LockstepLab",
+                "LockstepTestSupport", "LockstepTesting",
             ]),
         .tests("Lab/LockstepSimulationTests", ["LockstepFixtures", "LockstepSimulation", .logging]),
         .tests(
             "Release/LockstepCampaignTests",
             ["Lockstep", "LockstepByzantine", "LockstepShards", "LockstepSimulation", "LockstepTesting"]),
+        .tests(
+            "Release/LockstepPerfTests",
+            [
+                "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepPerf", "LockstepProcesses",
+                "LockstepTestSupport",
+            ]),
     ]
 )
 

@@ -1,4 +1,4 @@
-// MPI_Allreduce of floats, in place: the baseline for `lockstep-lab perf collectives`.
+// MPI_Allreduce of floats, in place: the baseline for `lockstep-perf collectives`.
 //
 // Each rank fills its input before every reduction and reads the result afterwards, as that command does.
 //

@@ -1,6 +1,6 @@
 // MPI_Bcast from rank 0 to all others, for as long as asked: the baseline for Lockstep's one-sender rows.
 //
-// It does the same work for each message as `lockstep-lab perf multicast`: the root fills every byte, every receiver reads
+// It does the same work for each message as `lockstep-perf multicast`: the root fills every byte, every receiver reads
 // every byte. It does not order messages of several senders, or tell any rank that the others hold a message.
 //
 //     mpirun -np 3 mpi_broadcast SIZE SECONDS [BATCH-BYTES]

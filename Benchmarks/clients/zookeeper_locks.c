@@ -1,4 +1,4 @@
-// Locks of ZooKeeper, as its recipes have them: the peer of `lockstep-lab perf coordination`.
+// Locks of ZooKeeper, as its recipes have them: the peer of `lockstep-perf coordination`.
 //
 //     zookeeper_locks SECONDS ADDRESS PORT PORT PORT
 //

@@ -4,7 +4,7 @@ import statistics
 from pathlib import Path
 
 from support import mpi, plots
-from support.programs import lab_figures
+from support.programs import perf_figures
 from support.report import Report, option_parser
 
 SIZES = {10_000: "10 KB", 1_000_000: "1 MB", 100_000_000: "100 MB"}
@@ -23,7 +23,7 @@ def measure(report, broadcast, members, size, options):
     """MPI runs right after Lockstep, so that both find the machine in the same state."""
     senders = "--all-senders" if options.plots else ""
     line = f"bulk --hosts 0 --members {members} --sizes {size} {senders} --seconds {options.seconds}"
-    for name, figure in lab_figures(line, seconds=12 * options.seconds).items():
+    for name, figure in perf_figures(line, seconds=12 * options.seconds).items():
         report.add(name, figure)
     rounds = [mpi.figures(broadcast, members, size, options.seconds, seconds=options.seconds)["bytesPerSecond"] for _ in range(3)]
     theirs = figure_name(members, size, "MPI_Bcast")

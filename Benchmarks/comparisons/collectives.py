@@ -3,10 +3,10 @@
 import statistics
 
 from support import mpi
-from support.programs import lab_figures
+from support.programs import perf_figures
 from support.report import Report, option_parser
 
-# The bytes of an input and the reductions of a round, as in `lockstep-lab perf collectives`, and the goal for the ratio of the times.
+# The bytes of an input and the reductions of a round, as in `lockstep-perf collectives`, and the goal for the ratio of the times.
 CASES = [(8, 20_000, 3), (1_000_000, 500, 1), (64_000_000, 8, 1)]
 # A round takes about a second on two cores.
 ROUND_SECONDS = 1
@@ -21,7 +21,7 @@ def main():
     quick = ["--quick"] if options.quick else []
 
     report = Report()
-    for name, figure in lab_figures("collectives --members", options.members, *quick, seconds=20 * ROUND_SECONDS).items():
+    for name, figure in perf_figures("collectives --members", options.members, *quick, seconds=20 * ROUND_SECONDS).items():
         report.add(name, figure)
     for size, full_count, bound in CASES:
         count = full_count // 20 + 1 if options.quick else full_count

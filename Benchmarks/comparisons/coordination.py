@@ -2,10 +2,10 @@
 
 from harness.ports import LOOPBACK
 from support import etcd, zookeeper
-from support.programs import build_c, build_go, client_figures, lab_figures
+from support.programs import build_c, build_go, client_figures, perf_figures
 from support.report import Report, option_parser
 
-# The name of each figure in `lockstep-lab`, and in the clients of the peers. etcd's client measures no barrier.
+# The name of each figure in `lockstep-perf`, and in the clients of the peers. etcd's client measures no barrier.
 FIGURES = {
     "acquire, p50 ns": "acquireNanoseconds",
     "acquire and release, p50 ns": "acquireReleaseNanoseconds",
@@ -17,7 +17,7 @@ FIGURES = {
 def measure_lockstep(way, seconds):
     figures = {}
     for primitive in ["lock", "handover", "barrier"]:
-        figures |= lab_figures(f"coordination --primitive {primitive} --clients 0 {way} --seconds", seconds, seconds=10 * seconds)
+        figures |= perf_figures(f"coordination --primitive {primitive} --clients 0 {way} --seconds", seconds, seconds=10 * seconds)
     return {name: figures[name] for name in FIGURES}
 
 

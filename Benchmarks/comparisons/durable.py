@@ -5,7 +5,7 @@ The callers of the peers are clients, and those of Lockstep are members, so ther
 
 from harness.ports import LOOPBACK
 from support import etcd, zookeeper
-from support.programs import build_c, build_go, client_figures, lab_figures
+from support.programs import build_c, build_go, client_figures, perf_figures
 from support.report import Report, option_parser
 
 # The writes that each client has on their way, by round. The rounds are many, because Java compiles as it runs.
@@ -31,7 +31,7 @@ def main():
         ("ZooKeeper", zookeeper.servers, [build_c("zookeeper_writes.c", libraries=["zookeeper_mt"])]),
     ]
     report = Report()
-    for name, figure in lab_figures("durable --seconds", options.seconds, seconds=20 * options.seconds).items():
+    for name, figure in perf_figures("durable --seconds", options.seconds, seconds=20 * options.seconds).items():
         report.add(f"{name}, Lockstep", figure)
     for name, servers, client in peers:
         with servers() as ports:

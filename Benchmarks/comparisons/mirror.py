@@ -57,7 +57,7 @@ def running_mirror(host, parent_folder):
 
 def measure_cluster(host, seconds, further_settings):
     """Returns the figures of the member "a", which makes the calls."""
-    member = host.command(built("lockstep-lab"), "perf", "mirror-member")
+    member = host.command(built("lockstep-perf"), "mirror-member")
     with workplace() as (folder, processes):
 
         def settings(name, listen):

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 from support import mpi, plots
-from support.programs import BENCHMARKS, lab_result
+from support.programs import BENCHMARKS, perf_result
 from support.report import positive
 
 # One word, a usual update, and larger messages up to a good part of a ring.
@@ -40,7 +40,7 @@ class Row:
     members: int
     senders: str
     size: int
-    # The JSON of `lockstep-lab perf multicast`.
+    # The JSON of `lockstep-perf multicast`.
     lockstep: dict | None = None
     # The JSON of clients/mpi_broadcast.c. MPI_Bcast and the bare ring have one sender, so the other rows have neither.
     mpi: dict | None = None
@@ -50,13 +50,13 @@ class Row:
         return f"{self.members}/{self.senders}/{self.size}"
 
 
-def lab_line(members, senders, size, seconds):
+def perf_line(members, senders, size, seconds):
     return f"multicast --members {members} --senders {senders} --size {size} --seconds {seconds:g}"
 
 
 def measure(row, broadcast, seconds):
     """MPI runs right after Lockstep, so that both find the machine in the same state."""
-    row.lockstep = lab_result(lab_line(row.members, row.senders, row.size, seconds), seconds=5 * seconds)
+    row.lockstep = perf_result(perf_line(row.members, row.senders, row.size, seconds), seconds=5 * seconds)
     if row.senders == "one":
         row.mpi = mpi.figures(broadcast, row.members, row.size, seconds, MPI_BATCH_BYTES, seconds=seconds)
     for result in filter(None, [row.lockstep, row.mpi]):
@@ -112,7 +112,7 @@ def preface(seconds):
 
 ```
 {" ".join(["Benchmarks/run multicast", *sys.argv[1:]])}
-    lockstep-lab perf {lab_line("N", "one|all", "BYTES", seconds)} --json
+    lockstep-perf {perf_line("N", "one|all", "BYTES", seconds)} --json
     {" ".join(mpi.LAUNCH)} -np N mpi_broadcast BYTES {seconds:g} {MPI_BATCH_BYTES}
 ```"""
 

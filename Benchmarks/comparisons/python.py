@@ -114,7 +114,7 @@ async def time_calls(calls, seconds):
 async def measure_calls(seconds):
     cluster = f"perf-python-{os.getpid()}"
     with Processes() as processes, valkey.lone_server() as peer:
-        command = [built("lockstep-lab"), "perf", "gallery-member"]
+        command = [built("lockstep-lab"), "gallery-member"]
         settings = {"LOCKSTEP_CLUSTER": cluster, "LOCKSTEP_EXPECTING": "3"}
         members = [processes.start(command, settings | {"LOCKSTEP_NAME": name}) for name in "abc"]
         for member in members:

@@ -16,7 +16,7 @@ from harness.processes import run
 from harness.programs import built, require
 from harness.waiting import until
 from support import plots
-from support.programs import build_c, client_figures, lab_figures, workplace
+from support.programs import build_c, client_figures, perf_figures, workplace
 from support.report import Report, option_parser
 
 REPLICAS = range(3)
@@ -32,7 +32,7 @@ class Result:
 
 
 def measure_members(seconds):
-    figures = lab_figures("streams --all-percentiles --seconds", seconds, seconds=2 * seconds)
+    figures = perf_figures("streams --all-percentiles --seconds", seconds, seconds=2 * seconds)
     return Result([figures[f"latency, p{rank} ns"] for rank in range(100)], figures["durable records a second"])
 
 
@@ -48,7 +48,7 @@ def measure_through_client(client, memory_ports, durable_ports, seconds):
 def measure_kafka_port(seconds):
     client = build_c("stream_kafka.c", "stream_load.c", libraries=["rdkafka"])
     with workplace() as (folder, processes):
-        members = processes.start([built("lockstep-lab"), "perf", "streams", "--serve", "--json", "--directory", folder])
+        members = processes.start([built("lockstep-perf"), "streams", "--serve", "--json", "--directory", folder])
         line = members.stdout.readline()
         assert line, "The members have not started."
         ports = json.loads(line)["figures"]

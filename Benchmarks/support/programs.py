@@ -1,4 +1,4 @@
-"""Runs `lockstep-lab`, and builds and runs the programs in Benchmarks/clients."""
+"""Runs `lockstep-perf`, and builds and runs the programs in Benchmarks/clients."""
 
 import contextlib
 import json
@@ -17,14 +17,14 @@ BUILT_CLIENTS = ROOT / ".build-tools/benchmark-clients"
 START_SECONDS = 300
 
 
-def lab_result(line, *words, seconds):
-    """Runs `lockstep-lab perf` with these arguments, and returns its JSON. `seconds` is the time that it measures in all."""
-    return json.loads(run(built("lockstep-lab"), "perf", *line.split(), *words, "--json", timeout=START_SECONDS + seconds))
+def perf_result(line, *words, seconds):
+    """Runs `lockstep-perf` with these arguments, and returns its JSON. `seconds` is the time that it measures in all."""
+    return json.loads(run(built("lockstep-perf"), *line.split(), *words, "--json", timeout=START_SECONDS + seconds))
 
 
-def lab_figures(line, *words, seconds):
+def perf_figures(line, *words, seconds):
     """Returns the named figures of a measurement that reports such a list."""
-    return lab_result(line, *words, seconds=seconds)["figures"]
+    return perf_result(line, *words, seconds=seconds)["figures"]
 
 
 def build_c(*sources, libraries=(), compiler="cc"):

@@ -1,4 +1,4 @@
-"""The figures of a comparison and its goals, in the form of the reports of `lockstep-lab perf`."""
+"""The figures of a comparison and its goals, in the form of the reports of `lockstep-perf`."""
 
 import argparse
 import dataclasses

@@ -30,7 +30,7 @@ func report(_ name: String, calls count: Int, _ body: (_ count: Int) async throw
     print("\(name): \(timing.processor) ns of processor time, \(timing.elapsed) ns elapsed")
 }
 
-/// Makes `count` calls, with as many in flight as `lockstep-lab perf shards` has.
+/// Makes `count` calls, with as many in flight as `lockstep-perf shards` has.
 func pipeline(_ count: Int, _ begin: (Int) async throws -> Call<Int>) async throws {
     let window = 8192
     var calls: [Call<Int>] = []

@@ -1,5 +1,4 @@
 import ArgumentParser
-import LockstepBench
 import LockstepConsole
 
 @main
@@ -11,14 +10,14 @@ enum Program {
 struct LabCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lockstep-lab",
-        abstract: "Measure Lockstep, and test it under faults.",
+        abstract: "Test Lockstep under faults.",
         discussion: """
-            'perf' measures, 'sim' runs the protocols in a deterministic simulator, and 'soak' kills, stops and restarts \
-            real processes. To operate a cluster, use the command 'lockstep'.
+            'sim' runs the protocols in a deterministic simulator, and 'soak' kills, stops and restarts real processes. \
+            To operate a cluster, use the command 'lockstep'. To measure, use 'lockstep-perf'.
             """,
         subcommands: [
-            PerfCommand.self, SimCommand.self, SoakCommand.self, ReductionsCommand.self, FleetWorkerCommand.self,
-            FleetClientCommand.self,
+            SimCommand.self, SoakCommand.self, ReductionsCommand.self, FleetWorkerCommand.self,
+            FleetClientCommand.self, GalleryMember.self,
         ]
     )
 }

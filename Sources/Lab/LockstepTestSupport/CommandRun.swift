@@ -3,7 +3,7 @@ import LockstepProcesses
 /// The timeout of a test that waits for a process. It is long enough for any machine, because no test is about time.
 package let processTimeout = Duration.seconds(60)
 
-/// The result of a built program: of `lockstep`, `lockstep-lab` or `lockstep-demo`, as the first argument requires.
+/// The result of a built program: of `lockstep`, `lockstep-lab`, `lockstep-perf` or `lockstep-demo`, as the first argument requires.
 package struct CommandRun {
     package let status: ProcessStatus
     package let lines: [String]
@@ -21,7 +21,8 @@ package struct CommandRun {
     package static func start(_ arguments: [String]) throws -> ChildProcess {
         switch arguments.first {
         case "demo": try ChildProcess(ExecutableFolder.path(of: "lockstep-demo"), Array(arguments.dropFirst()))
-        case "perf", "sim", "soak": try ChildProcess(ExecutableFolder.path(of: "lockstep-lab"), arguments)
+        case "perf": try ChildProcess(ExecutableFolder.path(of: "lockstep-perf"), Array(arguments.dropFirst()))
+        case "sim", "soak": try ChildProcess(ExecutableFolder.path(of: "lockstep-lab"), arguments)
         default: try ChildProcess(ExecutableFolder.path(of: "lockstep"), arguments)
         }
     }

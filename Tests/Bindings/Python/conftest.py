@@ -29,7 +29,7 @@ class Processes(harness.Processes):
         """Starts three members with the actors of GalleryMember.swift. Clients call the first one first."""
         lab = shutil.which("lockstep-lab") or binary("lockstep-lab")
         settings = {"LOCKSTEP_CLUSTER": cluster, "LOCKSTEP_EXPECTING": "3", "LOCKSTEP_FAILURE_TIMEOUT": "2s"}
-        members = [self.start([lab, "perf", "gallery-member"], LOCKSTEP_NAME=name, **settings) for name in "abc"]
+        members = [self.start([lab, "gallery-member"], LOCKSTEP_NAME=name, **settings) for name in "abc"]
         assert [member.stdout.readline() for member in members] == ["ready\n"] * 3
         return members
 

@@ -5,10 +5,10 @@ import LockstepTestSupport
 import LockstepTesting
 import Testing
 
-@testable import LockstepBench
+@testable import LockstepLab
 
 /// The built programs, with real processes and data directories.
-@Suite("The demo, the soak and the measurement of durable groups", .serialized)
+@Suite("The demo and the soak of durable groups", .serialized)
 struct DurableProcessTests {
     @Test("`demo --durable` kills all processes, keeps every answered update and removes its files")
     func demoKeepsEveryUpdate() async throws {
@@ -32,30 +32,12 @@ struct DurableProcessTests {
         }
     }
 
-    @Test("`perf durable` reports every figure")
-    func perfReportsEveryFigure() async throws {
-        let run = try await CommandRun(
-            "perf", "durable", "--seconds", "0.02", "--missed", "1000", "--megabytes", "1", "--json")
-        #expect(run.status == .code(0), "\(run.text)")
-        #expect(run.text.contains(/updates missed":1000[,}]/), "\(run.text)")
-        #expect(run.text.ranges(of: #""met":"#).count == 5, "\(run.text)")
-        #expect(!run.text.contains(/:0[,}]/), "\(run.text)")
-    }
-
-    @Test("`perf state` reports every figure and goal")
-    func perfStateReportsEveryFigure() async throws {
-        let run = try await CommandRun("perf", "state", "--accounts", "2000", "--json")
-        #expect(run.status == .code(0) && !run.text.contains(":0,"), "\(run.text)")
-        #expect(run.text.ranges(of: #""met":"#).count == 7, "\(run.text)")
-    }
-
     @Test(
         "Options that do not fit a durable run are rejected",
         arguments: [
             (["soak", "--restarts", "2"], "--restarts needs --durable or --rolling."),
             (["soak", "--durable", "--canary"], "--durable cannot be combined with"),
             (["demo", "--durable", "--kill"], "--durable cannot be combined with"),
-            (["perf", "durable", "--missed", "0"], "--missed must be from 1 to 300000, not 0."),
         ])
     func rejectsOptions(arguments: [String], sentence: String) async throws {
         let run = try await CommandRun(arguments)

@@ -7,7 +7,7 @@ struct CommandLineTests {
     @Test("The help of each command lists its own subcommands, and hides the internal ones")
     func helpListsTheCommands() async throws {
         for (program, own, other) in [
-            ("lockstep", ["status", "doctor"], "perf"), ("lockstep-lab", ["perf", "soak", "sim"], "status"),
+            ("lockstep", ["status", "doctor"], "soak"), ("lockstep-lab", ["soak", "sim"], "status"),
         ] {
             let run = try await ChildProcess(ExecutableFolder.path(of: program), ["--help"]).finish(
                 within: processTimeout)

@@ -1,4 +1,4 @@
-"""Starts the members of `lockstep-lab perf` by hand on three hosts, with TLS."""
+"""Starts the members of `lockstep-perf` by hand on three hosts, with TLS."""
 
 import re
 
@@ -29,7 +29,7 @@ def measure(hosts, processes, tmp_path):
 
     def start_member(name, line):
         line += f" --cluster measured --name {name} --seed {hosts['a'].address}:7500 --credentials {tmp_path / name}"
-        command = hosts[name].command(built("lockstep-lab"), "perf", *line.split())
+        command = hosts[name].command(built("lockstep-perf"), *line.split())
         # All hosts have one key.
         return processes.start(command, {"XDG_STATE_HOME": tmp_path}, tmp_path / f"{name}.log")
 

@@ -27,7 +27,7 @@ ROW = 16_000
 
 
 class Shelves:
-    """Three nodes of `lockstep-shelf`."""
+    """Three nodes of `lockstep-storage-fixture`."""
 
     def __init__(self, processes, folder):
         self.processes = processes
@@ -53,7 +53,7 @@ class Shelves:
             if self.addresses:
                 own["LOCKSTEP_LISTEN"] = self.addresses[name]
             with open(self.logs / f"{name}.log", "a") as log:
-                self.nodes[name] = self.processes.start([built("lockstep-shelf")], self.settings | own, stderr=log)
+                self.nodes[name] = self.processes.start([built("lockstep-storage-fixture")], self.settings | own, stderr=log)
         for name in names:
             self.ask(name, "total")
         return time.monotonic() - began

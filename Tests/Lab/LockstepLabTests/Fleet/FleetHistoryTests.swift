@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import LockstepBench
+@testable import LockstepLab
 @testable import LockstepFleet
 
 /// Each kind of thing that members share, with histories that it may have and such that it must not have.

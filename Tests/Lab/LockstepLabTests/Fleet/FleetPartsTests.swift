@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import Testing
 
-@testable import LockstepBench
+@testable import LockstepLab
 @testable import LockstepFleet
 
 @Suite("The fleet's account of updates")

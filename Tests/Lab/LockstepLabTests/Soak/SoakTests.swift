@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepTestSupport
 import Testing
 
-@testable import LockstepBench
+@testable import LockstepLab
 @testable import LockstepFleet
 
 /// A cluster without processes, which is spent after two rounds of one kill each.

@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-@testable import LockstepBench
+@testable import LockstepLab
 
 @Suite("Fault waves of the soak test")
 struct SoakWaveTests {
