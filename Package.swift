@@ -207,26 +207,30 @@ let package = Package(
             name: "LockstepMacros", dependencies: macroDependencies, path: "Sources/Core/LockstepMacros",
             swiftSettings: commonSwiftSettings + macroSwiftSettings, linkerSettings: macroLinkerSettings),
         .swift(
-            "Core/LockstepBase", ["CLockstep", "LockstepFabric", "LockstepMacros", .coreMetrics, .deque, .logging]),
-        .swift("Core/LockstepCollections", ["LockstepBase"]),
+            "Core/LockstepEncoding", ["CLockstep", "LockstepFabric", "LockstepMacros", .deque]),
+        .swift("Core/LockstepThreads", ["CLockstep", "LockstepEncoding", "LockstepFabric", .coreMetrics, .logging]),
+        .swift("Core/LockstepCollections", ["LockstepEncoding"]),
         .swift(
-            "Core/LockstepCluster", ["CLockstep", "LockstepBase", "LockstepFabric", "LockstepProtocol", .logging]),
+            "Core/LockstepCluster", ["CLockstep", "LockstepThreads", "LockstepFabric", "LockstepProtocol", .logging]),
         .swift(
             "Core/LockstepEngine",
             [
-                "CLockstep", "LockstepBase", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros",
+                "CLockstep", "LockstepThreads", "LockstepCluster", "LockstepFabric", "LockstepLog", "LockstepMacros",
                 "LockstepProtocol", .coreMetrics, .deque, .heap, .instrumentation, .logging,
             ]),
         .swift(
-            "Core/LockstepControl",
+            "Core/LockstepControlPlane",
             ["CLockstep", "LockstepCluster", "LockstepFabric", "LockstepProtocol", "LockstepCrypto", .deque, .logging]),
         .swift(
             "Core/LockstepNetwork",
-            ["CLockstep", "LockstepControl", "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL, .nioTLS]),
+            [
+                "CLockstep", "LockstepControlPlane", "LockstepFabric", .deque, .logging, .nioCore, .nioPosix, .nioSSL,
+                .nioTLS,
+            ]),
         .swift(
             "Core/Lockstep",
             [
-                "CLockstep", "LockstepCollections", "LockstepControl", "LockstepEngine", "LockstepFabric",
+                "CLockstep", "LockstepCollections", "LockstepControlPlane", "LockstepEngine", "LockstepFabric",
                 "LockstepLog", "LockstepNetwork",
                 "LockstepProtocol", .deque, .logging,
             ]),
@@ -330,7 +334,7 @@ let package = Package(
                 "LockstepCoreTesting", .deque, .logging,
             ]),
         .swift(
-            "Lab/LockstepFleet",
+            "Lab/LockstepProcessCluster",
             [
                 "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepFabric", "LockstepModels",
                 "LockstepCoreTesting",
@@ -339,7 +343,7 @@ let package = Package(
         .program(
             "Lab/LockstepDemo",
             [
-                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepMonitoring",
+                "CLockstep", "Lockstep", "LockstepConsole", "LockstepProcessCluster", "LockstepMonitoring",
                 "LockstepCoreTesting",
                 .argumentParser, .logging,
             ]),
@@ -348,7 +352,7 @@ let package = Package(
             [
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination",
-                "LockstepCoreTesting", "LockstepFleet", "LockstepLog", "LockstepProtocol", "LockstepSettings",
+                "LockstepCoreTesting", "LockstepProcessCluster", "LockstepLog", "LockstepProtocol", "LockstepSettings",
                 "LockstepShards",
                 "LockstepSimulation", .argumentParser, .logging,
             ]),
@@ -358,7 +362,7 @@ let package = Package(
                 "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
                 "LockstepCollectives", "LockstepConsole", "LockstepCoordination", "LockstepCoreTesting",
                 "LockstepFabric",
-                "LockstepFleet", "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings",
+                "LockstepProcessCluster", "LockstepKafka", "LockstepLog", "LockstepMonitoring", "LockstepSettings",
                 "LockstepShards",
                 "LockstepStreams", .argumentParser, .deque, .logging,
             ]),
@@ -446,8 +450,8 @@ let package = Package(
         .tests(
             "Lab/LockstepLabTests",
             [
-                "Lockstep", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepFleet", "LockstepLab",
-                "LockstepTestSupport", "LockstepTesting",
+                "Lockstep", "LockstepCommand", "LockstepConsole", "LockstepDemo", "LockstepLab",
+                "LockstepProcessCluster", "LockstepTestSupport", "LockstepTesting",
             ]),
         .tests("Lab/LockstepSimulationTests", ["LockstepFixtures", "LockstepSimulation", .logging]),
         .tests(

@@ -1,2 +1,2 @@
-// Every file of this module uses the layer below it.
-@_exported import LockstepBase
+// Every file of this module uses the layers below it.
+@_exported import LockstepThreads

@@ -1,4 +1,4 @@
-import LockstepBase
+import LockstepEncoding
 
 /// An array for large replicated state that is cheap at both ends, for logs and queues. Snapshots, audits and state transfers
 /// never make an update copy it whole.

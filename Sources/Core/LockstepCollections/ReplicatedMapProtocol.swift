@@ -1,4 +1,4 @@
-import LockstepBase
+import LockstepEncoding
 
 /// The operations that ``ReplicatedMap`` and ``ReplicatedSortedMap`` share with `Dictionary`.
 public protocol ReplicatedMapProtocol<Key, Value>: StateCollection, ExpressibleByDictionaryLiteral,

@@ -1,4 +1,4 @@
-import LockstepBase
+import LockstepEncoding
 
 /// A set for large replicated state. Snapshots, audits and state transfers never make an update copy it whole.
 ///

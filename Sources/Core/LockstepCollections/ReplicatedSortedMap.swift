@@ -1,4 +1,4 @@
-import LockstepBase
+import LockstepEncoding
 
 /// A dictionary for large replicated state whose entries are sorted by key. It finds ranges of keys, and entries by their rank.
 ///

@@ -4,8 +4,8 @@ import SwiftSyntax
 extension ActorReader {
     /// Checks that the actor's own level can be read.
     mutating func checkLevel() {
-        guard attribute.spelledLevel != nil, let mistake = attribute.levelMistake(from: 1) else { return }
-        report(mistake)
+        guard attribute.spelledLevel != nil, let diagnostic = attribute.levelDiagnostic(from: 1) else { return }
+        report(diagnostic)
     }
 
     /// Checks that a mark names no level above that of the actor.

@@ -6,10 +6,10 @@ import SwiftSyntax
 /// Invalid members are left out of the description, so that the generated code causes no further errors.
 struct ActorReader {
     private(set) var actor: ActorDescription
-    private(set) var diagnostics: [Diagnostic] = []
+    private(set) var diagnostics: [MacroDiagnostic] = []
     let attribute: AttributeSyntax
     private let declaration: ActorDeclSyntax
-    private let surroundings: Surroundings
+    private let surroundings: EnclosingScope
     /// Returns a token's source location.
     private let place: (TokenSyntax) -> SourcePlace?
     private lazy var workReader = DeferredWorkReader(declaration)
@@ -38,7 +38,7 @@ struct ActorReader {
     }
 
     init(
-        _ declaration: ActorDeclSyntax, marked attribute: AttributeSyntax, in surroundings: Surroundings,
+        _ declaration: ActorDeclSyntax, marked attribute: AttributeSyntax, in surroundings: EnclosingScope,
         place: @escaping (TokenSyntax) -> SourcePlace?
     ) {
         self.attribute = attribute
@@ -79,11 +79,11 @@ struct ActorReader {
         checkLevel()
         checkMigratedMaps()
         if let key = attribute.spelledKey {
-            for mistake in KeyedActorMistakes(declaration, key: key).all { report(mistake) }
+            for diagnostic in KeyedActorDiagnostics(declaration, key: key).all { report(diagnostic) }
             actor.properties.append(.element(ActorStateExpansion(actor: actor).keyedMap(index: propertyCount)))
             actor.methods = actor.methods.map { $0.map(\.ofKeyedActor) }
         } else if actor.isSharded {
-            for mistake in KeyedMistakes(declaration).all { report(mistake) }
+            for diagnostic in KeyedDiagnostics(declaration).all { report(diagnostic) }
         }
     }
 
@@ -128,8 +128,8 @@ struct ActorReader {
         report(.privateActor(modifier.name))
     }
 
-    mutating func report(_ mistake: Mistake) {
-        diagnostics.append(Diagnostic(mistake))
+    mutating func report(_ diagnostic: MacroDiagnostic) {
+        diagnostics.append(diagnostic)
     }
 }
 
@@ -142,8 +142,8 @@ extension ActorReader {
         if let name = ActorDescription.Reserved(rawValue: function.fullName), !function.modifiers.isStatic {
             take(name, at: function.name)
         } else if function.modifiers.contains("distributed"), !function.isRefusedByCompiler {
-            if let mistake = function.mistake {
-                report(mistake)
+            if let diagnostic = function.diagnostic {
+                report(diagnostic)
             } else {
                 var method = MethodDescription(function, at: place(function.name), overloads: overloads)
                 if method.kind == .update { method.deferredWork = workReader.work(of: function) }
@@ -155,8 +155,8 @@ extension ActorReader {
 
     private mutating func read(_ property: DistributedProperty, into members: inout Members) {
         guard !property.type.cannotBeEncoded else { return }
-        if let mistake = property.mistake {
-            report(mistake)
+        if let diagnostic = property.diagnostic {
+            report(diagnostic)
         } else {
             add(MethodDescription(property, at: place(property.name)), at: property.name, to: &members)
         }

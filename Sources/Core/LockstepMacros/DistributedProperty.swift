@@ -27,7 +27,7 @@ struct DistributedProperty {
     }
 
     /// The mistake that prevents replicating the property, although the compiler accepts it.
-    var mistake: Mistake? {
+    var diagnostic: MacroDiagnostic? {
         if let async = getter?.effectSpecifiers?.asyncSpecifier { return .asynchronous(async) }
         if let opaque = type.opaqueType { return .opaque(opaque) }
         return ["all", "group", "next", "pipeline"].contains(name.text.withoutBackticks) ? .takenByHandle(name) : nil

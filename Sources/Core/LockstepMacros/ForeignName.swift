@@ -26,10 +26,12 @@ struct ForeignName {
     }
 
     /// The mistake of using the name in an update, if any.
-    var mistake: Mistake? { concurrencyMistake ?? clockMistake ?? chanceMistake ?? machineMistake }
+    var diagnostic: MacroDiagnostic? {
+        concurrencyDiagnostic ?? clockDiagnostic ?? chanceDiagnostic ?? machineDiagnostic
+    }
 
     /// The mistake of using the name that applies even in a query, if any.
-    var concurrencyMistake: Mistake? {
+    var concurrencyDiagnostic: MacroDiagnostic? {
         switch name {
         case "Task": isTaskOfTheLanguage ? .concurrent(token) : nil
         case _ where Self.taskGroups.contains(name) && call != nil: .concurrent(token)
@@ -39,7 +41,7 @@ struct ForeignName {
         }
     }
 
-    private var clockMistake: Mistake? {
+    private var clockDiagnostic: MacroDiagnostic? {
         switch name {
         case "Date": isMadeWithoutArguments || member == "now" || label == "timeIntervalSinceNow" ? clock : nil
         case "Timestamp": member == "present" ? clock : nil
@@ -49,7 +51,7 @@ struct ForeignName {
         }
     }
 
-    private var chanceMistake: Mistake? {
+    private var chanceDiagnostic: MacroDiagnostic? {
         switch name {
         case "UUID": isMadeWithoutArguments ? .uuid(token, isPlain: isPlain) : nil
         case "SystemRandomNumberGenerator": .randomness(token)
@@ -59,7 +61,7 @@ struct ForeignName {
         }
     }
 
-    private var machineMistake: Mistake? {
+    private var machineDiagnostic: MacroDiagnostic? {
         switch name {
         case _ where Self.locks.contains(name): .lock(token)
         case _ where Self.machineTypes.contains(name): .machine(token)
@@ -70,7 +72,7 @@ struct ForeignName {
         }
     }
 
-    private var clock: Mistake { .clock(token) }
+    private var clock: MacroDiagnostic { .clock(token) }
 
     private var label: String? { call?.arguments.first?.label?.text }
 

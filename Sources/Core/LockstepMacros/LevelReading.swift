@@ -22,7 +22,7 @@ extension AttributeSyntax {
 
     /// Returns a mistake if the level cannot be read or is below `least`. The compiler itself refuses a literal of
     /// another kind.
-    func levelMistake(from least: Int) -> Mistake? {
+    func levelDiagnostic(from least: Int) -> MacroDiagnostic? {
         if let level { return level >= least ? nil : .levelUnknown(self, from: least) }
         return spelledLevel?.isLiteralOfOtherKind == true ? nil : .levelUnknown(self, from: least)
     }
@@ -48,27 +48,27 @@ extension ExprSyntax {
     }
 }
 
-extension Mistake {
-    fileprivate static func levelUnknown(_ attribute: AttributeSyntax, from least: Int) -> Mistake {
+extension MacroDiagnostic {
+    fileprivate static func levelUnknown(_ attribute: AttributeSyntax, from least: Int) -> MacroDiagnostic {
         let name = attribute.attributeName.trimmedDescription
-        return Mistake(
+        return MacroDiagnostic(
             "level-unknown", at: attribute.spelledLevel.map(Syntax.init) ?? Syntax(attribute),
             "'@\(name)' needs its level as an integer literal, from \(least) on")
     }
 
     /// - Parameter actor: The attribute of the actor.
-    static func levelAbove(_ level: Int, _ attribute: AttributeSyntax, _ actor: AttributeSyntax) -> Mistake {
+    static func levelAbove(_ level: Int, _ attribute: AttributeSyntax, _ actor: AttributeSyntax) -> MacroDiagnostic {
         let key = actor.spelledKey.map { "key: \($0.trimmedDescription), " } ?? ""
         let fix = "write '@Replicated(\(key)level: \(level))'"
-        let mistake = Mistake(
+        let diagnostic = MacroDiagnostic(
             "level-above", at: attribute.spelledLevel.map(Syntax.init) ?? Syntax(attribute),
             "level \(level) is above that of the actor, \(actor.level ?? 1); \(fix)")
         let literal = actor.spelledLevel?.as(IntegerLiteralExprSyntax.self)?.literal
         if actor.spelledLevel == nil, let last = actor.spelledKey?.lastToken(viewMode: .sourceAccurate) {
-            return mistake.mended(fix, [(last, "\(last.text), level: \(level)")])
+            return diagnostic.replacing(fix, [(last, "\(last.text), level: \(level)")])
         }
-        guard let token = literal ?? actor.attributeName.lastToken(viewMode: .sourceAccurate) else { return mistake }
+        guard let token = literal ?? actor.attributeName.lastToken(viewMode: .sourceAccurate) else { return diagnostic }
         let text = literal == nil ? "Replicated(level: \(level))" : "\(level)"
-        return mistake.mended(fix, [(token, text)])
+        return diagnostic.replacing(fix, [(token, text)])
     }
 }

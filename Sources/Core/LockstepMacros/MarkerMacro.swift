@@ -4,16 +4,17 @@ import SwiftSyntaxMacros
 
 /// A mark that `ReplicatedMacro` reads: by itself it only checks where it stands.
 protocol MarkerMacro: PeerMacro {
-    /// Returns the mistake in a mark, if any. `isReplicated` is true directly inside a replicated actor.
-    static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake?
+    /// Returns the diagnostic in a mark, if any. `isReplicated` is true directly inside a replicated actor.
+    static func diagnostic(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool)
+        -> MacroDiagnostic?
 
-    /// Returns the mistake in a mark directly inside an actor by key, if any.
-    static func mistakeInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> Mistake?
+    /// Returns the diagnostic in a mark directly inside an actor by key, if any.
+    static func diagnosticInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> MacroDiagnostic?
 }
 
 extension MarkerMacro {
-    static func mistakeInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> Mistake? {
-        mistake(of: attribute, on: declaration, isReplicated: true)
+    static func diagnosticInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> MacroDiagnostic? {
+        diagnostic(of: attribute, on: declaration, isReplicated: true)
     }
 
     static func expansion(
@@ -23,11 +24,11 @@ extension MarkerMacro {
     ) throws -> [DeclSyntax] {
         let actor = context.lexicalContext.first?.as(ActorDeclSyntax.self)
         let replicated = actor?.attributes.first(named: "Replicated")
-        let mistake =
+        let diagnostic =
             replicated?.spelledKey == nil
-            ? mistake(of: node, on: DeclSyntax(declaration), isReplicated: replicated != nil)
-            : mistakeInKeyedActor(of: node, on: DeclSyntax(declaration))
-        if let mistake { context.diagnose(Diagnostic(mistake)) }
+            ? diagnostic(of: node, on: DeclSyntax(declaration), isReplicated: replicated != nil)
+            : diagnosticInKeyedActor(of: node, on: DeclSyntax(declaration))
+        if let diagnostic { context.diagnose(Diagnostic(diagnostic)) }
         return []
     }
 }

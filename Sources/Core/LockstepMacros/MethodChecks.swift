@@ -2,12 +2,12 @@ import SwiftSyntax
 
 extension FunctionDeclSyntax {
     /// The mistake that prevents replicating a distributed method, although the compiler accepts it.
-    var mistake: Mistake? {
+    var diagnostic: MacroDiagnostic? {
         if let async = signature.effectSpecifiers?.asyncSpecifier { return .asynchronous(async) }
         if let clause = genericParameterClause { return .generic(clause) }
         if let opaque = types.lazy.compactMap(\.opaqueType).first { return .opaque(opaque) }
         if let actor = attributes.first(named: "MainActor") { return .isolated(actor) }
-        return types.lazy.flatMap(\.specifiers).first { $0.text == "sending" }.map(Mistake.sending)
+        return types.lazy.flatMap(\.specifiers).first { $0.text == "sending" }.map(MacroDiagnostic.sending)
     }
 
     /// True if the compiler has an error of its own for the method, to which the macro adds nothing.

@@ -3,9 +3,9 @@ import SwiftSyntaxMacros
 
 /// Marks a function that migrates an earlier release's saved state to a level.
 struct MigrationMacro: MarkerMacro {
-    static func mistake(
+    static func diagnostic(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
-    ) -> Mistake? {
+    ) -> MacroDiagnostic? {
         guard isReplicated, let function = declaration.as(FunctionDeclSyntax.self) else {
             return .migrationOther(attribute)
         }
@@ -13,7 +13,7 @@ struct MigrationMacro: MarkerMacro {
         if function.modifiers.contains("class") { return nil }
         guard function.modifiers.contains("static") else { return .migrationNotStatic(function) }
         guard function.migratesState else { return .migrationSignature(function) }
-        return attribute.levelMistake(from: 2)
+        return attribute.levelDiagnostic(from: 2)
     }
 }
 
@@ -28,7 +28,7 @@ struct MigrationDescription {
 
     init?(_ function: FunctionDeclSyntax) {
         guard let attribute = function.attributes.first(named: "Migration"),
-            MigrationMacro.mistake(of: attribute, on: DeclSyntax(function), isReplicated: true) == nil,
+            MigrationMacro.diagnostic(of: attribute, on: DeclSyntax(function), isReplicated: true) == nil,
             function.modifiers.contains("static"),
             let level = attribute.level
         else { return nil }
@@ -51,33 +51,33 @@ extension FunctionDeclSyntax {
     }
 }
 
-extension Mistake {
-    static func migrationOther(_ attribute: AttributeSyntax) -> Mistake {
-        Mistake(
+extension MacroDiagnostic {
+    static func migrationOther(_ attribute: AttributeSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
             "migration-other", at: attribute,
             "'@Migration' can only mark a static function inside the braces of a '@Replicated distributed actor'; "
                 + "remove it"
         ).removing(attribute)
     }
 
-    static func migrationNotStatic(_ function: FunctionDeclSyntax) -> Mistake {
+    static func migrationNotStatic(_ function: FunctionDeclSyntax) -> MacroDiagnostic {
         let first = function.modifiers.first?.name ?? function.funcKeyword
-        return Mistake(
+        return MacroDiagnostic(
             "migration-not-static", at: function.funcKeyword,
             "'@Migration' needs a static function, since it runs before the actor has its state; "
                 + "write 'static func \(function.name.text)'"
-        ).mended("insert 'static'", [(first, "static \(first.text)")])
+        ).replacing("insert 'static'", [(first, "static \(first.text)")])
     }
 
-    static func migrationSignature(_ function: FunctionDeclSyntax) -> Mistake {
-        Mistake(
+    static func migrationSignature(_ function: FunctionDeclSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
             "migration-signature", at: function.signature,
             "'@Migration' needs a function that changes what was saved; "
                 + "write 'static func \(function.name.text)(_ state: inout SavedState) throws'")
     }
 
-    static func migrationOrder(_ migration: MigrationDescription) -> Mistake {
-        Mistake(
+    static func migrationOrder(_ migration: MigrationDescription) -> MacroDiagnostic {
+        MacroDiagnostic(
             "migration-order", at: migration.attribute,
             "migrations run in the order of the source; move this one before those to levels above \(migration.level)")
     }

@@ -3,9 +3,9 @@ import SwiftSyntaxMacros
 
 /// Marks a method that changes nothing.
 struct QueryMacro: MarkerMacro {
-    static func mistake(
+    static func diagnostic(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
-    ) -> Mistake? {
+    ) -> MacroDiagnostic? {
         if let function = declaration.as(FunctionDeclSyntax.self) {
             if !isReplicated { return .queryOutsideActor(attribute) }
             return function.modifiers.contains("distributed") ? nil : .queryOnUndistributed(function)

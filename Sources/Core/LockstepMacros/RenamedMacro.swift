@@ -3,9 +3,9 @@ import SwiftSyntaxMacros
 
 /// Marks a method or a property that had another name in earlier releases.
 struct RenamedMacro: MarkerMacro {
-    static func mistake(
+    static func diagnostic(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
-    ) -> Mistake? {
+    ) -> MacroDiagnostic? {
         guard isReplicated, declaration.hasNameInReleases else { return .renamedOther(attribute) }
         guard let literal = attribute.oldName, let old = literal.representedText, !old.isEmpty else {
             return .renamedFromUnknown(attribute)
@@ -56,31 +56,32 @@ extension AttributeListSyntax {
     var renamedFrom: String? { first(named: "Renamed")?.oldName?.representedText }
 }
 
-extension Mistake {
-    static func renamedOther(_ attribute: AttributeSyntax) -> Mistake {
-        Mistake(
+extension MacroDiagnostic {
+    static func renamedOther(_ attribute: AttributeSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
             "renamed-other", at: attribute,
             "'@Renamed' can only mark a distributed method or a replicated property of a '@Replicated distributed "
                 + "actor'; remove it, or name the fields of a struct in its 'CodingKeys'"
         ).removing(attribute)
     }
 
-    static func renamedFromUnknown(_ attribute: AttributeSyntax) -> Mistake {
-        Mistake("renamed-unknown", at: attribute, "'@Renamed' needs the old name as a plain string literal")
+    static func renamedFromUnknown(_ attribute: AttributeSyntax) -> MacroDiagnostic {
+        MacroDiagnostic("renamed-unknown", at: attribute, "'@Renamed' needs the old name as a plain string literal")
     }
 
-    static func renamedFromShort(_ literal: StringLiteralExprSyntax, _ function: FunctionDeclSyntax) -> Mistake {
+    static func renamedFromShort(_ literal: StringLiteralExprSyntax, _ function: FunctionDeclSyntax) -> MacroDiagnostic
+    {
         let base = literal.representedText?.prefix { $0 != "(" } ?? ""
         let name = base + function.fullName.drop { $0 != "(" }
-        let mistake = Mistake(
+        let diagnostic = MacroDiagnostic(
             "renamed-short", at: literal,
             "'@Renamed' needs the old full name, with a label for each argument, such as '\(name)'")
-        guard let text = literal.segments.first?.as(StringSegmentSyntax.self)?.content else { return mistake }
-        return mistake.mended("write '\(name)'", [(text, String(name))])
+        guard let text = literal.segments.first?.as(StringSegmentSyntax.self)?.content else { return diagnostic }
+        return diagnostic.replacing("write '\(name)'", [(text, String(name))])
     }
 
-    static func sameLabel(_ property: PropertyDescription, at token: TokenSyntax) -> Mistake {
-        Mistake(
+    static func sameLabel(_ property: PropertyDescription, at token: TokenSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
             "same-label", at: token,
             "another property has the name \(property.label) in snapshots; rename one of them")
     }

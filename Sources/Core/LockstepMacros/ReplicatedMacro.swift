@@ -25,8 +25,8 @@ extension ReplicatedMacro: MemberMacro {
             return []
         }
         let reader = ActorReader.reading(actor, marked: node, in: context)
-        let mistakes = UpdateReader(actor).mistakes
-        (reader.diagnostics + mistakes.map(Diagnostic.init)).forEach(context.diagnose)
+        let diagnostics = UpdateReader(actor).diagnostics
+        (reader.diagnostics + diagnostics).map(Diagnostic.init).forEach(context.diagnose)
         return reader.actor.members.map { DeclSyntax("\(raw: $0)") }
     }
 }
@@ -67,7 +67,7 @@ extension ActorReader {
     fileprivate static func reading(
         _ actor: ActorDeclSyntax, marked attribute: AttributeSyntax, in context: some MacroExpansionContext
     ) -> ActorReader {
-        var reader = ActorReader(actor, marked: attribute, in: Surroundings(context)) { token in
+        var reader = ActorReader(actor, marked: attribute, in: EnclosingScope(context)) { token in
             context.location(of: token, at: .afterLeadingTrivia, filePathMode: .filePath).map {
                 SourcePlace(file: $0.file.trimmedDescription, line: $0.line.trimmedDescription)
             }

@@ -3,11 +3,11 @@ import SwiftSyntaxMacros
 
 /// Marks a method that may be called once the group has reached a level.
 struct SinceMacro: MarkerMacro {
-    static func mistake(
+    static func diagnostic(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
-    ) -> Mistake? {
+    ) -> MacroDiagnostic? {
         guard isReplicated, declaration.isDistributed else { return .sinceOther(attribute) }
-        return attribute.levelMistake(from: 2)
+        return attribute.levelDiagnostic(from: 2)
     }
 }
 
@@ -16,9 +16,9 @@ extension AttributeListSyntax {
     var since: Int? { first(named: "Since")?.level }
 }
 
-extension Mistake {
-    static func sinceOther(_ attribute: AttributeSyntax) -> Mistake {
-        Mistake(
+extension MacroDiagnostic {
+    static func sinceOther(_ attribute: AttributeSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
             "since-other", at: attribute,
             "'@Since' can only mark a distributed method of a '@Replicated distributed actor'; remove it"
         ).removing(attribute)

@@ -4,7 +4,7 @@ import SwiftSyntax
 ///
 /// The check is syntactic, so it finds the common mistakes but not all.
 struct UpdateReader {
-    private(set) var mistakes: [Mistake] = []
+    private(set) var diagnostics: [MacroDiagnostic] = []
     private let names: NamesInScope
 
     init(_ actor: ActorDeclSyntax) {
@@ -61,27 +61,27 @@ struct UpdateReader {
         names.addVariables(in: code)
         let visitor = UpdateVisitor(names, mark: mark)
         visitor.walk(code)
-        mistakes += visitor.mistakes
+        diagnostics += visitor.diagnostics
     }
 
     /// Checks code that creates the initial state, for which an update's context does not exist yet.
     private mutating func read(initial code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
-        mistakes += mistakesWithoutContext(in: code, declaredIn: declaration).compactMap(\.inInitialState)
+        diagnostics += diagnosticsWithoutContext(in: code, declaredIn: declaration).compactMap(\.inInitialState)
     }
 
     /// Checks migration code, which runs without an update's context.
     private mutating func read(migration code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
-        mistakes += mistakesWithoutContext(in: code, declaredIn: declaration).map(\.inMigration)
+        diagnostics += diagnosticsWithoutContext(in: code, declaredIn: declaration).map(\.inMigration)
     }
 
-    private func mistakesWithoutContext(in code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol)
-        -> [Mistake]
+    private func diagnosticsWithoutContext(in code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol)
+        -> [MacroDiagnostic]
     {
         var names = names
         names.addVariables(in: declaration)
         let visitor = UpdateVisitor(names)
         visitor.walk(code)
-        return visitor.mistakes
+        return visitor.diagnostics
     }
 
     /// Returns false for static and nonisolated members: they do not touch the state, and are callable from outside.

@@ -2,7 +2,7 @@ import SwiftSyntax
 
 /// Looks through the code of one member.
 final class UpdateVisitor: SyntaxVisitor {
-    private(set) var mistakes: [Mistake] = []
+    private(set) var diagnostics: [MacroDiagnostic] = []
     private let names: NamesInScope
     /// The reason that the code runs on one replica, and so may use local values; nil if it runs on all.
     private let mark: String?
@@ -15,13 +15,13 @@ final class UpdateVisitor: SyntaxVisitor {
     }
 
     override func visit(_ node: DeclReferenceExprSyntax) -> SyntaxVisitorContinueKind {
-        if let mistake = mistake(in: node) { mistakes.append(mistake) }
+        if let diagnostic = diagnostic(in: node) { diagnostics.append(diagnostic) }
         return .visitChildren
     }
 
     override func visit(_ node: FunctionCallExprSyntax) -> SyntaxVisitorContinueKind {
-        if let root = node.calledExpression.root, let mistake = mistake(in: root) {
-            mistakes.append(mistake)
+        if let root = node.calledExpression.root, let diagnostic = diagnostic(in: root) {
+            diagnostics.append(diagnostic)
             // Code in the call's arguments, such as `await`, is not reported as a second mistake.
             return .skipChildren
         }
@@ -38,15 +38,15 @@ final class UpdateVisitor: SyntaxVisitor {
     override func visit(_ node: MemberAccessExprSyntax) -> SyntaxVisitorContinueKind {
         guard !runsOnOne else { return .visitChildren }
         let token = node.declName.baseName
-        if token.text == "hashValue" { mistakes.append(.hash(token)) }
+        if token.text == "hashValue" { diagnostics.append(.hash(token)) }
         let isPattern = node.parent?.is(ExpressionPatternSyntax.self) == true
-        if token.text == "now", node.base == nil, !isPattern { mistakes.append(.clock(token)) }
+        if token.text == "now", node.base == nil, !isPattern { diagnostics.append(.clock(token)) }
         return checkOrder(node) ? .skipChildren : .visitChildren
     }
 
     override func visit(_ node: ForStmtSyntax) -> SyntaxVisitorContinueKind {
         guard !runsOnOne, let value = names.value(of: node.sequence) else { return .visitChildren }
-        mistakes.append(.unordered(node.sequence, value, at: node.sequence))
+        diagnostics.append(.unordered(node.sequence, value, at: node.sequence))
         if let condition = node.whereClause { walk(condition) }
         walk(node.body)
         return .skipChildren
@@ -54,13 +54,13 @@ final class UpdateVisitor: SyntaxVisitor {
 
     override func visit(_ node: AwaitExprSyntax) -> SyntaxVisitorContinueKind {
         // Outside closures, the compiler itself refuses it.
-        if node.isInClosure { mistakes.append(.concurrent(node.awaitKeyword)) }
+        if node.isInClosure { diagnostics.append(.concurrent(node.awaitKeyword)) }
         return .skipChildren
     }
 
     override func visit(_ node: SequenceExprSyntax) -> SyntaxVisitorContinueKind {
         if let mark, let property = names.sharedProperty(changedBy: node) {
-            mistakes.append(.change(of: property, inMarked: mark))
+            diagnostics.append(.change(of: property, inMarked: mark))
         }
         return node.assignsOne(of: names.localProperties) ? .skipChildren : .visitChildren
     }
@@ -74,9 +74,9 @@ final class UpdateVisitor: SyntaxVisitor {
 // MARK: - Checks
 
 extension UpdateVisitor {
-    private func mistake(in reference: DeclReferenceExprSyntax) -> Mistake? {
+    private func diagnostic(in reference: DeclReferenceExprSyntax) -> MacroDiagnostic? {
         guard !names.isTaken(reference.baseName.text), let name = ForeignName(reference) else { return nil }
-        return runsOnOne ? name.concurrencyMistake : name.mistake
+        return runsOnOne ? name.concurrencyDiagnostic : name.diagnostic
     }
 
     /// The runtime's methods that only an update may call, each with the numbers of its arguments.
@@ -90,13 +90,13 @@ extension UpdateVisitor {
         guard let token = call.nameOfOwnMethod, Self.argumentCounts[token.text]?.contains(call.arguments.count) == true,
             call.arguments.first?.label == nil, !names.isTaken(token.text)
         else { return }
-        mistakes.append(.effect(token, inMarked: mark ?? ""))
+        diagnostics.append(.effect(token, inMarked: mark ?? ""))
     }
 
     /// Checks that random numbers come from an explicit generator.
     private func checkDraw(_ call: FunctionCallExprSyntax) {
         guard let access = call.calledExpression.as(MemberAccessExprSyntax.self), call.drawsNumbers else { return }
-        mistakes.append(.draw(access.declName.baseName, in: call))
+        diagnostics.append(.draw(access.declName.baseName, in: call))
     }
 
     /// Checks that no array is filled from an unordered value.
@@ -106,7 +106,7 @@ extension UpdateVisitor {
         else { return }
         for argument in call.arguments.map(\.expression) {
             guard let value = names.value(of: argument) else { continue }
-            mistakes.append(.unordered(argument, value, at: argument))
+            diagnostics.append(.unordered(argument, value, at: argument))
         }
     }
 
@@ -117,7 +117,7 @@ extension UpdateVisitor {
             let closure = call.trailingClosure ?? call.arguments.first?.expression.as(ClosureExprSyntax.self),
             !closure.mentionsKeys
         else { return }
-        mistakes.append(.ties(access.declName.baseName))
+        diagnostics.append(.ties(access.declName.baseName))
     }
 
     /// Checks a member whose result depends on the order; true if it was a mistake.
@@ -130,7 +130,7 @@ extension UpdateVisitor {
         if call?.drawsNumbers == true { return false }
         if UnorderedValue.transformations.contains(name), call?.isUsedInAnyOrder == true { return false }
         let canSort = !UnorderedValue.membersOfTheOriginal.contains(name)
-        mistakes.append(.unordered(base, value, at: access.declName.baseName, canSort: canSort))
+        diagnostics.append(.unordered(base, value, at: access.declName.baseName, canSort: canSort))
         return true
     }
 }

@@ -1,4 +1,4 @@
-import LockstepControl
+import LockstepControlPlane
 import Logging
 
 extension ChannelCredentials {

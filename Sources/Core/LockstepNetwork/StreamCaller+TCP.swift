@@ -1,4 +1,4 @@
-@_spi(Services) import LockstepControl
+@_spi(Services) import LockstepControlPlane
 import Logging
 
 extension StreamCaller {

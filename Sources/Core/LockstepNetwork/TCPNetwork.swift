@@ -1,4 +1,4 @@
-import LockstepControl
+import LockstepControlPlane
 import LockstepFabric
 import Logging
 import NIOCore

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Shows replication at work: several processes, one actor.
 struct DemoCommand: AsyncParsableCommand {
@@ -47,7 +47,7 @@ struct DemoCommand: AsyncParsableCommand {
             let mode = kill ? "--kill" : "--durable"
             // With at least three members, a majority survives the loss of one.
             try ValidationError.check(members, in: 3...16, named: "--members with \(mode)")
-            try ValidationError.check(callers, in: 1...Fleet.callersMax, named: "--callers with \(mode)")
+            try ValidationError.check(callers, in: 1...ProcessCluster.callersMax, named: "--callers with \(mode)")
             guard monitoring == nil else {
                 throw ValidationError("--monitoring cannot be combined with \(mode). Choose one.")
             }

@@ -2,13 +2,13 @@ import CLockstep
 import Glibc
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A demonstration in which members die: about once a second one is killed with -9, and another takes its place.
 final class DemoKilling {
     private let count: Int
     private let seconds: Int
-    private let fleet: Fleet
+    private let cluster: ProcessCluster
     private let timeline = DemoTimeline()
     private var kills = 0
 
@@ -20,15 +20,16 @@ final class DemoKilling {
         Terminal.writeLine(
             "\(count.spelled.capitalizedFirst) processes find each other. One of them is killed each second.")
         // On a busy host, live members may be suspected.
-        fleet = try Fleet(Fleet.Setup(members: count, callers: callers, tolerated: [FleetWorker.excluded]))
+        cluster = try ProcessCluster(
+            ProcessCluster.Setup(members: count, callers: callers, tolerated: [WorkerProgram.excluded]))
     }
 
     /// Shows everything up to the verdict, which is the exit code.
     func run() throws {
-        try fleet.settle()
-        timeline.tell("Processes: \(fleet.processList). \(view)")
+        try cluster.settle()
+        timeline.tell("Processes: \(cluster.processList). \(view)")
         repeat {
-            try fleet.wait(until: .now + Self.pause)
+            try cluster.wait(until: .now + Self.pause)
             // Replace members that only looked dead first, or the survivors of a kill might lack a majority.
             try replace()
             try kill()
@@ -38,27 +39,27 @@ final class DemoKilling {
     }
 
     private func kill() throws {
-        guard let victim = fleet.members.randomElement() else { return }
-        fleet.watchPauses(endingAfter: lockstep_monotonic_ns())
-        try fleet.kill([victim.name])
-        try fleet.settle()
+        guard let victim = cluster.members.randomElement() else { return }
+        cluster.watchPauses(endingAfter: lockstep_monotonic_ns())
+        try cluster.kill([victim.name])
+        try cluster.settle()
         kills += 1
-        let wait = "The others waited \(fleet.longestPause.asNanoseconds) at most."
+        let wait = "The others waited \(cluster.longestPause.asNanoseconds) at most."
         timeline.tell("\(victim.name) (process \(victim.process.id)) is killed. \(view) \(wait)")
     }
 
     /// Starts new members until the cluster has its size. Members that only looked dead may be missing too.
     private func replace() throws {
-        while fleet.members.count < count {
-            try fleet.start()
-            try fleet.settle()
-            guard let newcomer = fleet.members.last else { return }
+        while cluster.members.count < count {
+            try cluster.start()
+            try cluster.settle()
+            guard let newcomer = cluster.members.last else { return }
             timeline.tell("\(newcomer.name) (process \(newcomer.process.id)) comes, and is given the state. \(view)")
         }
     }
 
     private func conclude() throws {
-        let verdict = try fleet.conclude()
+        let verdict = try cluster.conclude()
         let deaths = kills == 1 ? "One process was killed." : "\(kills.spelled.capitalizedFirst) processes were killed."
         Terminal.writeLine("\(deaths) \(verdict.sentence)")
         if !verdict.isGood { throw ProgramExit.failure }
@@ -68,7 +69,7 @@ final class DemoKilling {
 
     /// A sentence on the common view, once the members have settled.
     private var view: String {
-        guard let view = fleet.members.first?.view else { return "" }
+        guard let view = cluster.members.first?.view else { return "" }
         return "View \(view.number) has \(view.members.spelled) members."
     }
 }

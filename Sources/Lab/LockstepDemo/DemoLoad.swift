@@ -2,7 +2,7 @@ import CLockstep
 import Lockstep
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Calls the inventory from many tasks for a time, and reports the progress.
 struct DemoLoad {

@@ -1,8 +1,8 @@
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
 import LockstepMonitoring
+import LockstepProcessCluster
 import Logging
 
 /// One member of the demonstration, in a process that ``DemoRun`` has started. SIGTERM asks it to leave.

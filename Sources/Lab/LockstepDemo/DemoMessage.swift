@@ -1,4 +1,4 @@
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A message from a member to the demonstration's parent.
 enum DemoMessage: MemberMessage {

@@ -1,6 +1,6 @@
 import CLockstep
 import Lockstep
-import LockstepFleet
+import LockstepProcessCluster
 import Synchronization
 
 /// Counts the calls of one member and times them.

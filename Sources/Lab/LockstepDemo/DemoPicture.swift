@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One picture of a live display, as lines for a terminal of some size.
 struct DemoPicture {

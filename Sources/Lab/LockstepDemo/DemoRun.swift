@@ -1,7 +1,7 @@
 import Glibc
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A demonstration: starts the members, follows them to their results, and always ends them.
 final class DemoRun {

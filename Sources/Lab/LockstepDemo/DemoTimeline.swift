@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Prints the events of a demonstration, each with the time since its start.
 struct DemoTimeline {

@@ -1,6 +1,6 @@
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The success or failure of a demonstration, and the sentences that report it.
 struct DemoVerdict {

@@ -1,6 +1,6 @@
 import Glibc
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The parent's record of one member.
 struct DemoWatch {

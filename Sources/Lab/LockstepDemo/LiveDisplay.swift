@@ -1,6 +1,6 @@
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Shows a demonstration on a terminal: a picture that is drawn again in its place.
 final class LiveDisplay: DemoDisplay {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Shows a demonstration as plain lines, about one a second.
 final class PlainDisplay: DemoDisplay {

@@ -1,6 +1,6 @@
 import Glibc
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The entry point of the demo, and of the member processes that the demo starts.
 @main
@@ -11,7 +11,7 @@ enum Program {
             // Members are not subcommands, because a parent command would take options such as `--seconds` for its own.
             switch words.first {
             case DemoMember.command: try await DemoMember(words.dropFirst()).run()
-            case FleetWorker.command: try await FleetWorker(words.dropFirst()).run()
+            case WorkerProgram.command: try await WorkerProgram(words.dropFirst()).run()
             default: await DemoCommand.runAndExit()
             }
         } catch let exit as ProgramExit {

@@ -16,8 +16,8 @@ struct LabCommand: AsyncParsableCommand {
             To operate a cluster, use the command 'lockstep'. To measure, use 'lockstep-perf'.
             """,
         subcommands: [
-            SimCommand.self, SoakCommand.self, ReductionsCommand.self, FleetWorkerCommand.self,
-            FleetClientCommand.self, GalleryMember.self,
+            SimCommand.self, SoakCommand.self, ReductionsCommand.self, WorkerCommand.self,
+            ClientCommand.self, GalleryMember.self,
         ]
     )
 }

@@ -2,7 +2,7 @@ import ArgumentParser
 import LockstepByzantine
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 import LockstepProtocol
 import LockstepShards
 import LockstepSimulation

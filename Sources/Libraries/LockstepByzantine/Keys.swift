@@ -52,7 +52,8 @@ public struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
     ///
     /// - Throws: ``ByzantineError/Code/invalidConfiguration`` if the text is malformed.
     public init(secret: String) throws(ByzantineError) {
-        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }), seed.count == Ed25519Key.byteCount else {
+        guard let seed = [UInt8](hexadecimal: secret.filter { !$0.isWhitespace }), seed.count == Ed25519Key.byteCount
+        else {
             throw ByzantineError(
                 .invalidConfiguration, "A private key must be 64 hexadecimal digits. Use the `secret` of a key.")
         }

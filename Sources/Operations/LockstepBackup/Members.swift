@@ -84,7 +84,7 @@ final class Members {
 
     private func askAll(_ request: BackupRequest) throws -> [String: BackupReply] {
         var replies: [String: BackupReply] = [:]
-        for name in connections.keys { replies[name] = try ask(name, request, within: NodeOrder.timeout) }
+        for name in connections.keys { replies[name] = try ask(name, request, within: AdminCommand.timeout) }
         guard !replies.isEmpty else { throw interruption("No member can take part.") }
         return replies
     }

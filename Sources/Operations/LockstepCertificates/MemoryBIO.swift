@@ -26,7 +26,8 @@ enum MemoryBIO {
     }
 
     /// Gives no passphrase. Without this callback, libcrypto would ask for the passphrase of an encrypted file on the terminal.
-    static let noPassphrase: @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 = {
-        _, _, _, _ in -1
-    }
+    static let noPassphrase:
+        @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 = {
+            _, _, _, _ in -1
+        }
 }

@@ -93,7 +93,7 @@ struct Departure: ParsableArguments {
     var timeout = Duration.seconds(60)
 
     /// Gives an order, and waits until the member has left. The error at the timeout ends with `advice`.
-    func give(_ order: NodeOrder, to node: OrderRoute, advice: String) throws {
+    func give(_ order: AdminCommand, to node: OrderRoute, advice: String) throws {
         let incarnation = try node.give(order).members[name]
         guard incarnation != nil else { return Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.") }
         let deadline = ContinuousClock.now + timeout

@@ -9,10 +9,10 @@ struct GroupCommand: ParsableCommand {
         subcommands: [GroupDeleteCommand.self, GroupKeepCommand.self])
 
     /// Sends a request to any member of this host, and returns that member's address.
-    fileprivate static func send(_ order: NodeOrder, in cluster: String?) throws -> StatusAddress {
+    fileprivate static func send(_ order: AdminCommand, in cluster: String?) throws -> StatusAddress {
         let nodes = try StatusAddress.all(inOne: cluster)
         // Any node that answers can take the order, so only the silence of all nodes is an error.
-        guard let node = nodes.first(where: { (try? NodeOrder.listMembers.give(to: $0)) != nil }) else {
+        guard let node = nodes.first(where: { (try? AdminCommand.listMembers.give(to: $0)) != nil }) else {
             throw ProgramFailure("No member answers on this host. Run this on the host of a member.")
         }
         do { try order.give(to: node) } catch { throw ProgramFailure(error.message) }

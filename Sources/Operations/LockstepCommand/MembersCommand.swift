@@ -65,7 +65,7 @@ struct MembersCommand: ParsableCommand {
                     "All nodes of \(first.cluster) on this host are to be forgotten: run this where one goes on.")
             }
             guard yes || isConfirmed(in: first.cluster) else { throw ProgramExit.failure }
-            let results = others.map { node in Result { try NodeOrder.forget(names).give(to: node) } }
+            let results = others.map { node in Result { try AdminCommand.forget(names).give(to: node) } }
             // It is enough that one member accepts the order: the others follow it.
             if results.allSatisfy({ (try? $0.get()) == nil }) {
                 for case .failure(let error) in results.prefix(1) { Terminal.writeError("\(error)") }

@@ -43,7 +43,7 @@ enum OrderRoute {
     }
 
     @discardableResult
-    func give(_ order: NodeOrder) throws -> NodeOrder.Answer {
+    func give(_ order: AdminCommand) throws -> AdminCommand.Answer {
         do {
             switch self {
             case .local(let node): return try order.give(to: node)

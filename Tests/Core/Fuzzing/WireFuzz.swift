@@ -1,4 +1,4 @@
-// The libFuzzer target; `scripts/checks/fuzz` compiles it together with LockstepBase.
+// The libFuzzer target; `scripts/checks/fuzz` compiles it together with LockstepEncoding.
 
 /// Reads the bytes as several types. No input may crash, and a decoded value must survive a round trip.
 @_cdecl("LLVMFuzzerTestOneInput")

@@ -3,9 +3,10 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepFixtures
+@testable import LockstepThreads
 
 extension Blobs.Handle {
     fileprivate var poolBytes: Int { get throws { try group.channel.queue.bulk?.pool.usedBytes ?? 0 } }

@@ -2,9 +2,10 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepFixtures
+@testable import LockstepThreads
 
 @Suite("Calls", .timeLimit(.minutes(1)))
 struct CallTests {

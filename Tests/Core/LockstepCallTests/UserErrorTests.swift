@@ -3,7 +3,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// An error whose description exceeds every message between members, as that of an `EncodingError` with a large value does.

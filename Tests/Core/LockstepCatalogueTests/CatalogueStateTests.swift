@@ -3,7 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

@@ -2,7 +2,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("The outcome of a client's update", .timeLimit(.minutes(2)))

@@ -2,7 +2,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

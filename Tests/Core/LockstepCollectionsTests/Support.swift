@@ -1,8 +1,8 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
 @testable import LockstepCollections
+@testable import LockstepEncoding
 
 /// Sizes around the limits of a leaf, and of the second level of a tree.
 let sizes = Array(0...20) + [63, 64, 65, 66, 97, 2080, 2200]

@@ -4,7 +4,7 @@ import LockstepLog
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

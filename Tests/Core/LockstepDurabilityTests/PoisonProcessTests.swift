@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// The way in which the actors of this process fail. It is set only in child processes, so the test's own can run every update.

@@ -3,7 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// Makes the updates of one replica slow for as long as a test wants that.

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepCluster
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("A restart with fewer nodes", .timeLimit(.minutes(2)))

@@ -7,7 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// Encodes any number, and decodes no negative one.

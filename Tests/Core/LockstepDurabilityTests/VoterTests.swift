@@ -6,8 +6,8 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
-@testable import LockstepControl
+@testable import LockstepControlPlane
+@testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepFixtures
 
@@ -35,7 +35,7 @@ struct VoterTests {
         }
     }
 
-    private func give(_ order: NodeOrder, to node: String, in cluster: DurableCluster) async throws {
+    private func give(_ order: AdminCommand, to node: String, in cluster: DurableCluster) async throws {
         let address = StatusAddress(cluster: cluster.name, node: node)
         _ = try await NodeLog.read(within: .seconds(60)) { try order.give(to: address) }
     }

@@ -1,5 +1,5 @@
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 @Replicated
 distributed actor Blobs {

@@ -4,7 +4,7 @@ import LockstepFabric
 import Synchronization
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 /// Where updates wait until a test lets them go on, as a long computation would.
 final class Latch: Sendable {

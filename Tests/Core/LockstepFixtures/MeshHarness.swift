@@ -3,7 +3,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 /// A mesh and the journal of its events.
 struct MeshMember {

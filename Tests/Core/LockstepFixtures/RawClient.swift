@@ -1,5 +1,5 @@
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 /// A client that is scripted by the test.
 final class RawClient {

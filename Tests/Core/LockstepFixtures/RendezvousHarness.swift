@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 /// The events of one node, recorded as they happen.
 final class RendezvousJournal: Sendable {

@@ -1,7 +1,7 @@
 import LockstepNetwork
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 extension StreamCaller {
     /// Connects without the name of a cluster.

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 @testable import Lockstep
-@_spi(Services) @testable import LockstepControl
+@_spi(Services) @testable import LockstepControlPlane
 @testable import LockstepFixtures
 @testable import LockstepNetwork
 

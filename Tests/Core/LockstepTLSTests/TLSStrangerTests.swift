@@ -3,7 +3,7 @@
     import Testing
 
     @testable import Lockstep
-    @testable import LockstepControl
+    @testable import LockstepControlPlane
     @testable import LockstepFixtures
     @testable import LockstepNetwork
 

@@ -1,6 +1,6 @@
 import Glibc
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 import LockstepTestSupport
 import LockstepTesting
 import Testing

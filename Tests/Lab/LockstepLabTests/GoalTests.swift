@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 import Testing
 
 @Suite("The goals of a measurement")

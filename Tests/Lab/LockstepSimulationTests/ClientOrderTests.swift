@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @_spi(Services) @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 @testable import LockstepSimulation
 

@@ -4,7 +4,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepSimulation
 
 @Suite("The bounds of control messages")

@@ -2,7 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepCoordination
 
 @Suite("Barriers and latches", .timeLimit(.minutes(2)))

@@ -2,7 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepCoordination
 @testable import LockstepEngine
 

@@ -2,7 +2,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepCoordination
 
 @Suite("Waits of a node that joins again", .timeLimit(.minutes(2)))

@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 
 /// A mail server that is down at first, so that effects stay pending.

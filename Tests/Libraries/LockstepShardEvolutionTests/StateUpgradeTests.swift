@@ -1,7 +1,7 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 @Suite("A release must have a place for the state of the release before it")
 struct StateUpgradeTests {

@@ -4,7 +4,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 @Suite("Durable shards", .timeLimit(.minutes(2)))
 struct DurableShardTests {

@@ -15,7 +15,7 @@ struct CommandLineTests {
             let listed = run.lines.filter { $0.hasPrefix("  ") }.compactMap { $0.split(separator: " ").first }.map(
                 String.init)
             #expect(own.allSatisfy(listed.contains), "\(run.lines)")
-            #expect(!listed.contains(other) && !listed.contains("fleet-member"))
+            #expect(!listed.contains(other) && !listed.contains("worker"))
         }
         #expect(try await CommandRun("demo", "--help").text.contains("--kill"))
     }

@@ -3,7 +3,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 
 /// Begins with another state on each member.

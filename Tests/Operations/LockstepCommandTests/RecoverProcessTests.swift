@@ -5,7 +5,7 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 @Replicated
 distributed actor SurvivingCounter {

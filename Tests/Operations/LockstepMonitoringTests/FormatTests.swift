@@ -3,9 +3,9 @@ import LockstepTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
 @testable import LockstepCluster
-@testable import LockstepControl
+@testable import LockstepControlPlane
+@testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepMonitoring
 

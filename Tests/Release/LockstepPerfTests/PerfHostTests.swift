@@ -2,8 +2,8 @@ import Foundation
 import Glibc
 import Lockstep
 import LockstepCertificates
-import LockstepTestSupport
 import LockstepProcesses
+import LockstepTestSupport
 import Testing
 
 /// Members that are started by hand, as on several hosts. Here they are on one, with a port each.
@@ -67,28 +67,29 @@ struct PerfHostTests {
         }
     }
 
-        @Test("A measurement across hosts uses TLS by default")
-        func certificatesProtectThemUnlessSomethingElseIsAskedFor() async throws {
-            let folder = try TemporaryFolder()
-            defer { withExtendedLifetime(folder) {} }
-            let term = CertificateTerm.range(days: 1)
-            let authority = try CertificateAuthority(of: cluster, valid: term)
-            for name in names {
-                try authority.makeNode(NodeIdentity(cluster: cluster, name: name), in: "\(folder.path)/\(name)", valid: term)
-            }
-            let members = try start(["fabric", "--seconds", "0.3", "--json"], count: 2) { number in
-                ["--credentials", "\(folder.path)/\(names[number])"]
-            }
-            let lines = try await finish(members).flatMap { $0 }
-            #expect(lines.count { $0.hasMembers(#""fabric":"tls","size":64"#) } == 1, "\(lines)")
+    @Test("A measurement across hosts uses TLS by default")
+    func certificatesProtectThemUnlessSomethingElseIsAskedFor() async throws {
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let term = CertificateTerm.range(days: 1)
+        let authority = try CertificateAuthority(of: cluster, valid: term)
+        for name in names {
+            try authority.makeNode(
+                NodeIdentity(cluster: cluster, name: name), in: "\(folder.path)/\(name)", valid: term)
         }
+        let members = try start(["fabric", "--seconds", "0.3", "--json"], count: 2) { number in
+            ["--credentials", "\(folder.path)/\(names[number])"]
+        }
+        let lines = try await finish(members).flatMap { $0 }
+        #expect(lines.count { $0.hasMembers(#""fabric":"tls","size":64"#) } == 1, "\(lines)")
+    }
 
-        @Test("A member without credentials says where it looked for them")
-        func missingCredentialsErrorHasThePath() async throws {
-            let member = try start(["fabric"], count: 1)[0]
-            let (status, lines) = try await member.finish(within: processTimeout)
-            #expect(status != .code(0) && lines.joined().contains("/etc/lockstep/\(cluster)/a"), "\(lines)")
-        }
+    @Test("A member without credentials says where it looked for them")
+    func missingCredentialsErrorHasThePath() async throws {
+        let member = try start(["fabric"], count: 1)[0]
+        let (status, lines) = try await member.finish(within: processTimeout)
+        #expect(status != .code(0) && lines.joined().contains("/etc/lockstep/\(cluster)/a"), "\(lines)")
+    }
 
     // MARK: - Parts
 

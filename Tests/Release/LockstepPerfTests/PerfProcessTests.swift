@@ -1,6 +1,6 @@
 import Glibc
-import LockstepTestSupport
 import LockstepProcesses
+import LockstepTestSupport
 import Testing
 
 /// The built program, with real processes. One at a time: each starts several.
@@ -170,7 +170,8 @@ struct PerfProcessTests {
     @Test("A measurement refuses an option that is out of its range")
     func refusesAnOption() async throws {
         let run = try await CommandRun("perf", "durable", "--missed", "0")
-        #expect(run.status == .code(64) && run.text.contains("--missed must be from 1 to 300000, not 0."), "\(run.text)")
+        #expect(
+            run.status == .code(64) && run.text.contains("--missed must be from 1 to 300000, not 0."), "\(run.text)")
     }
 
     @Test("A measurement reports a killed member and ends the others")

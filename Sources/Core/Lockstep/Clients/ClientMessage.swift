@@ -29,8 +29,8 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     case ping
     case pong
     /// An operator's order, of which a connection carries one.
-    case order(NodeOrder)
-    case orderAnswer(NodeOrder.Answer)
+    case order(AdminCommand)
+    case orderAnswer(AdminCommand.Answer)
     /// A step of a backup. The next step waits for the reply.
     case backup(BackupRequest)
     case backupReply(BackupReply)

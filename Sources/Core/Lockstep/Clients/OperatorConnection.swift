@@ -48,16 +48,16 @@ package final class OperatorConnection {
             socket = try caller.connect(to: address, for: .clients)
         }
         connection = Connection(socket, Handshake(as: .caller, at: signedAddress, key: try client.key.loadForClient()))
-        guard case .members(_, let speaker, _, _, let nodes) = try receive(by: NodeOrder.timeout.deadline) else {
+        guard case .members(_, let speaker, _, _, let nodes) = try receive(by: AdminCommand.timeout.deadline) else {
             throw Self.silence(of: place)
         }
         members = nodes.enumerated().map { ClusterView.Member($1, rank: $0) }
         name = members.first { $0.incarnation == speaker }?.name ?? ""
     }
 
-    package func give(_ order: NodeOrder) throws -> NodeOrder.Answer {
+    package func give(_ order: AdminCommand) throws -> AdminCommand.Answer {
         try send(.order(order))
-        let deadline = NodeOrder.timeout.deadline
+        let deadline = AdminCommand.timeout.deadline
         while true {
             if case .orderAnswer(let answer) = try receive(by: deadline) { return try answer.checked() }
         }
@@ -75,13 +75,13 @@ package final class OperatorConnection {
     /// Keeps the connection from ending because of its silence.
     package func ping() throws {
         try send(.ping)
-        _ = try receive(by: NodeOrder.timeout.deadline)
+        _ = try receive(by: AdminCommand.timeout.deadline)
     }
 
     private func send(_ message: ClientMessage) throws {
         guard !connection.send(message) else { return }
         // The member may have given a reason.
-        let deadline = NodeOrder.timeout.deadline
+        let deadline = AdminCommand.timeout.deadline
         while true { _ = try receive(by: deadline) }
     }
 

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import LockstepBase
+import LockstepEncoding
 
 /// A key as a ``KeyedTree`` stores it.
 @usableFromInline

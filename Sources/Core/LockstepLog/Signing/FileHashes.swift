@@ -14,7 +14,9 @@ package final class FileHashes: Sendable {
         if let hash = known.withLock({ $0[file] }) { return hash }
         var hash = [UInt8](repeating: 0, count: HashFunction.sha256.byteCount)
         var pieces = try reader.open(file)
-        while let piece = try pieces.next() { hash = piece.withUnsafeBytes { HashFunction.sha256.hash(hash, followedBy: $0) } }
+        while let piece = try pieces.next() {
+            hash = piece.withUnsafeBytes { HashFunction.sha256.hash(hash, followedBy: $0) }
+        }
         known.withLock { $0[file] = hash }
         return hash
     }

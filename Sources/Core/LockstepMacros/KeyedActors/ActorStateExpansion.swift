@@ -98,7 +98,7 @@ struct ActorStateExpansion {
                 type: former?.formerType.map { "(\($0))?.self" } ?? "Self.encodedType(of: Self().\(variable.field))"
             )
         }.sorted { $0.key.precedesAsFieldName($1.key) }
-        let counts = fields.map { "count += LockstepBase.WireFields.count(\($0.value))" }
+        let counts = fields.map { "count += LockstepEncoding.WireFields.count(\($0.value))" }
         let writes = fields.map { "    try writer.writeField(\($0.key.quoted), \($0.value))" }
         let writing =
             ["\(fields.isEmpty ? "let" : "var") count = 0"] + counts + ["try writer.writeFields(count) { writer in"]
@@ -115,10 +115,10 @@ struct ActorStateExpansion {
         }
         return [
             initial.inBraces(after: "func addInitialValues(to schema: inout Lockstep.SchemaBuilder)"),
-            writing.inBraces(after: "\(access)func write(to writer: inout LockstepBase.WireWriter) throws"),
-            reading.inBraces(after: "\(access)init(wire reader: inout LockstepBase.WireReader) throws"),
+            writing.inBraces(after: "\(access)func write(to writer: inout LockstepEncoding.WireWriter) throws"),
+            reading.inBraces(after: "\(access)init(wire reader: inout LockstepEncoding.WireReader) throws"),
             describing.inBraces(
-                after: "\(access)static func describe(to description: inout LockstepBase.TypeDescription)"),
+                after: "\(access)static func describe(to description: inout LockstepEncoding.TypeDescription)"),
         ]
     }
 

@@ -3,12 +3,14 @@ import SwiftSyntaxMacros
 
 /// Marks a method that runs in the shard of its keys.
 struct KeyedMacro: MarkerMacro {
-    static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake? {
+    static func diagnostic(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool)
+        -> MacroDiagnostic?
+    {
         guard isReplicated, let function = declaration.as(FunctionDeclSyntax.self),
             function.modifiers.contains("distributed"),
             !function.attributes.has("Direct")
         else {
-            return Mistake(
+            return MacroDiagnostic(
                 "keyed-other", at: attribute,
                 "'@Keyed' can only mark an update or a query of a '@Replicated distributed actor'; remove it"
             ).removing(attribute)
@@ -18,7 +20,7 @@ struct KeyedMacro: MarkerMacro {
         guard given.isEmpty || given.contains(where: { !names.contains($0) }) else { return nil }
         let choice =
             names.isEmpty ? "add a parameter for the key" : "choose from \(names.map(\.quoted).joined(separator: ", "))"
-        return Mistake(
+        return MacroDiagnostic(
             "keyed-name", at: attribute,
             "'@Keyed(by:)' takes the names of the method's parameters, as string literals; \(choice)")
     }
@@ -26,14 +28,16 @@ struct KeyedMacro: MarkerMacro {
 
 /// Marks a stored property of which each shard has its own value.
 struct PerShardMacro: MarkerMacro {
-    static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake? {
+    static func diagnostic(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool)
+        -> MacroDiagnostic?
+    {
         if isReplicated, let variable = declaration.as(VariableDeclSyntax.self), !variable.modifiers.isStatic,
             !variable.isComputed,
             !variable.bindings.contains(where: \.isKeyedMap)
         {
             return nil
         }
-        return Mistake(
+        return MacroDiagnostic(
             "per-shard-other", at: attribute,
             "'@PerShard' can only mark a stored property of a '@Replicated distributed actor' that is no 'KeyedMap'; remove it"
         ).removing(attribute)

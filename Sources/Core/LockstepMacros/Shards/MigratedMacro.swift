@@ -3,25 +3,27 @@ import SwiftSyntaxMacros
 
 /// Marks a keyed map whose values had another form in an earlier release.
 struct MigratedMacro: MarkerMacro {
-    static func mistakeInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> Mistake? {
+    static func diagnosticInKeyedActor(of attribute: AttributeSyntax, on declaration: DeclSyntax) -> MacroDiagnostic? {
         let isVariable = declaration.as(VariableDeclSyntax.self)?.isReplicatedVariable == true
         return isVariable
-            ? mistake(inArgumentsOf: attribute) : mistake(of: attribute, on: declaration, isReplicated: true)
+            ? diagnostic(inArgumentsOf: attribute) : diagnostic(of: attribute, on: declaration, isReplicated: true)
     }
 
-    static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake? {
+    static func diagnostic(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool)
+        -> MacroDiagnostic?
+    {
         guard isReplicated, let variable = declaration.as(VariableDeclSyntax.self), variable.isReplicatedKeyedMap else {
-            return Mistake(
+            return MacroDiagnostic(
                 "migrated-other", at: attribute,
                 "'@Migrated' can only mark a 'KeyedMap' variable of a '@Replicated distributed actor'; use '@Migration' for other state"
             )
         }
-        return mistake(inArgumentsOf: attribute)
+        return diagnostic(inArgumentsOf: attribute)
     }
 
-    private static func mistake(inArgumentsOf attribute: AttributeSyntax) -> Mistake? {
+    private static func diagnostic(inArgumentsOf attribute: AttributeSyntax) -> MacroDiagnostic? {
         guard MigratedDescription(attribute) == nil else { return nil }
-        return Mistake(
+        return MacroDiagnostic(
             "migrated-unknown", at: attribute,
             "'@Migrated' needs the former name as a string literal, and the level as an integer literal from 2 on")
     }
@@ -100,12 +102,12 @@ extension ActorReader {
                 }
                 if !levels.insert(migration.level).inserted {
                     let message = "'\(property.name)' has two migrations at level \(migration.level); merge them"
-                    report(Mistake("migrated-level", at: migration.attribute, message))
+                    report(MacroDiagnostic("migrated-level", at: migration.attribute, message))
                 }
                 if !labels.insert(migration.formerName.quoted).inserted {
                     let message =
                         "the name '\(migration.formerName)' is in use; give each form of a keyed map a new name"
-                    report(Mistake("migrated-name", at: migration.attribute, message))
+                    report(MacroDiagnostic("migrated-name", at: migration.attribute, message))
                 }
             }
         }

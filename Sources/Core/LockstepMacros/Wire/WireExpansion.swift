@@ -11,15 +11,15 @@ extension WireType {
         return [
             """
             /// Writes the value as `Codable` does.
-            \(writing.inBraces(after: "\(access)func write(to writer: inout LockstepBase.WireWriter) throws"))
+            \(writing.inBraces(after: "\(access)func write(to writer: inout LockstepEncoding.WireWriter) throws"))
             """,
             """
             /// Reads what `Codable` reads.
-            \(reading.inBraces(after: "\(access)init(wire reader: inout LockstepBase.WireReader) throws"))
+            \(reading.inBraces(after: "\(access)init(wire reader: inout LockstepEncoding.WireReader) throws"))
             """,
             """
             /// Says what is written, for members to compare.
-            \(describing.inBraces(after: "\(access)static func describe(to description: inout LockstepBase.TypeDescription)"))
+            \(describing.inBraces(after: "\(access)static func describe(to description: inout LockstepEncoding.TypeDescription)"))
             """,
         ]
     }
@@ -36,7 +36,7 @@ extension [WireField] {
         // `Codable` checks nothing for a type without fields.
         if isEmpty { return ["self = try reader.readThroughCodable()"] }
         let read = filter(\.isRead)
-        return readingFields(read.inOrder) { "as: LockstepBase.WireFields.type(of: \\Self.\($0.name ?? ""))" }
+        return readingFields(read.inOrder) { "as: LockstepEncoding.WireFields.type(of: \\Self.\($0.name ?? ""))" }
             + read.map { "self.\($0.name ?? "") = v\($0.index)" }
     }
 }
@@ -44,7 +44,7 @@ extension [WireField] {
 extension [WireField] {
     fileprivate var describing: [String] {
         filter(\.isRead).map { field in
-            "description.addField(\(field.key.quoted), LockstepBase.WireFields.type(of: \\Self.\(field.name ?? "")))"
+            "description.addField(\(field.key.quoted), LockstepEncoding.WireFields.type(of: \\Self.\(field.name ?? "")))"
         }
     }
 }
@@ -102,7 +102,7 @@ extension [WireField] {
             switch field.presence {
             case .always: nil
             case .optional: "(\(value(field)) == nil ? 0 : 1)"
-            case .unknown: "LockstepBase.WireFields.count(\(value(field)))"
+            case .unknown: "LockstepEncoding.WireFields.count(\(value(field)))"
             }
         }
         let count = ["\(count - variable.count)"] + variable

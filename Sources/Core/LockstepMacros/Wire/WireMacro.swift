@@ -40,10 +40,10 @@ extension WireMacro: ExtensionMacro {
             return []
         }
         let reader = WireTypeReader(declaration, attribute: node, isNested: !context.lexicalContext.isEmpty)
-        reader.mistakes.map(Diagnostic.init).forEach(context.diagnose)
+        reader.diagnostics.map(Diagnostic.init).forEach(context.diagnose)
         guard let read = reader.type, !protocols.isEmpty else { return [] }
         let heading =
-            "extension \(type.trimmed): LockstepBase.WireWritable, LockstepBase.WireReadable, LockstepBase.WireDescribed"
+            "extension \(type.trimmed): LockstepEncoding.WireWritable, LockstepEncoding.WireReadable, LockstepEncoding.WireDescribed"
         let members = declaration.is(StructDeclSyntax.self) ? [read.members.joined(separator: "\n\n")] : []
         return [try ExtensionDeclSyntax("\(raw: members.inBraces(after: heading))")]
     }

@@ -2,7 +2,7 @@ import SwiftSyntax
 
 /// Reads a struct or an enum and diagnoses its mistakes.
 struct WireTypeReader {
-    private(set) var mistakes: [Mistake] = []
+    private(set) var diagnostics: [MacroDiagnostic] = []
     /// The type that was read; nil if the declaration has no encoding.
     private(set) var type: WireType?
 
@@ -17,14 +17,14 @@ struct WireTypeReader {
             type = WireType(access: access, shape: enumeration.hasRawValues ? .rawValue(cases) : .cases(cases))
             check(enumeration, enumeration.genericParameterClause, enumeration.genericWhereClause)
         } else {
-            mistakes.append(.notStructOrEnum(attribute))
+            diagnostics.append(.notStructOrEnum(attribute))
         }
         if isNested,
             let modifier = declaration.modifiers.first(where: { $0.detail == nil && $0.name.text == "private" })
         {
-            mistakes.append(.privateWire(modifier.name))
+            diagnostics.append(.privateWire(modifier.name))
         }
-        if !mistakes.isEmpty { type = nil }
+        if !diagnostics.isEmpty { type = nil }
     }
 
     private mutating func check(
@@ -33,22 +33,22 @@ struct WireTypeReader {
     ) {
         for member in declaration.memberBlock.members.map(\.decl) {
             if let function = member.as(FunctionDeclSyntax.self), !function.modifiers.isStatic {
-                if function.fullName == "encode(to:)" { mistakes.append(.ownEncoding(function.name, "encode(to:)")) }
-                if function.fullName == "write(to:)" { mistakes.append(.takenByWire(function.name, "write(to:)")) }
+                if function.fullName == "encode(to:)" { diagnostics.append(.ownEncoding(function.name, "encode(to:)")) }
+                if function.fullName == "write(to:)" { diagnostics.append(.takenByWire(function.name, "write(to:)")) }
             } else if let initializer = member.as(InitializerDeclSyntax.self) {
                 let label = initializer.signature.parameterClause.parameters.first?.firstName.text
                 if label == "from", initializer.isDecoding {
-                    mistakes.append(.ownEncoding(initializer.initKeyword, "init(from:)"))
+                    diagnostics.append(.ownEncoding(initializer.initKeyword, "init(from:)"))
                 }
-                if label == "wire" { mistakes.append(.takenByWire(initializer.initKeyword, "init(wire:)")) }
+                if label == "wire" { diagnostics.append(.takenByWire(initializer.initKeyword, "init(wire:)")) }
             } else if let conditional = member.as(IfConfigDeclSyntax.self), conditional.storesValues {
-                mistakes.append(.conditionalWire(conditional))
+                diagnostics.append(.conditionalWire(conditional))
             }
         }
         for parameter in generics?.parameters ?? [] where parameter.inheritedType == nil {
             let name = parameter.name.text
             let words = requirements?.requirements.tokens(viewMode: .sourceAccurate).map(\.text) ?? []
-            if !words.contains(name) { mistakes.append(.notCodable(parameter.name)) }
+            if !words.contains(name) { diagnostics.append(.notCodable(parameter.name)) }
         }
     }
 }
@@ -64,7 +64,7 @@ extension WireTypeReader {
                 continue
             }
             if let wrapper = variable.attributes.propertyWrapper {
-                mistakes.append(.propertyWrapper(wrapper))
+                diagnostics.append(.propertyWrapper(wrapper))
                 continue
             }
             for (name, binding) in variable.names where !binding.isComputed {
@@ -127,7 +127,7 @@ extension WireTypeReader {
     private mutating func readCases(of enumeration: EnumDeclSyntax) -> [WireCase] {
         let types = enumeration.memberBlock.members.compactMap { $0.decl.as(EnumDeclSyntax.self) }
         if let keys = types.first(where: { $0.name.text.hasSuffix("CodingKeys") }) {
-            mistakes.append(.keysOfCases(keys.name))
+            diagnostics.append(.keysOfCases(keys.name))
         }
         return enumeration.elements.map { element in
             let values = element.parameterClause?.parameters ?? []

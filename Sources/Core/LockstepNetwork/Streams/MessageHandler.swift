@@ -1,4 +1,4 @@
-import LockstepControl
+import LockstepControlPlane
 import NIOCore
 
 /// Reads the messages of a connection between hosts, as fast as the socket's owner takes them.

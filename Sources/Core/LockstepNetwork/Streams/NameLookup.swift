@@ -1,6 +1,6 @@
 import Dispatch
 import Glibc
-import LockstepControl
+import LockstepControlPlane
 import LockstepFabric
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
 import CLockstep
-import LockstepControl
+import LockstepControlPlane
 import NIOCore
 
 /// Ends a connection whose bytes the peer's host does not acknowledge. It belongs to the connection's thread.

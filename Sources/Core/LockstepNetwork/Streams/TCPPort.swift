@@ -1,5 +1,5 @@
 import Glibc
-import LockstepControl
+import LockstepControlPlane
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,6 +1,6 @@
 import DequeModule
 import Glibc
-import LockstepControl
+import LockstepControlPlane
 import LockstepFabric
 import NIOCore
 import Synchronization

@@ -1,4 +1,4 @@
-import LockstepControl
+import LockstepControlPlane
 import NIOCore
 
 /// The TLS records that a plain connection recognizes, to report the mismatch. No message of a node begins like them.

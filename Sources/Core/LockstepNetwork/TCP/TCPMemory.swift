@@ -1,5 +1,5 @@
 import CLockstep
-import LockstepControl
+import LockstepControlPlane
 import LockstepFabric
 import NIOCore
 import Synchronization

@@ -1,6 +1,6 @@
 #if TLS
     import Glibc
-    import LockstepControl
+    import LockstepControlPlane
 
     /// One of the files that a node needs for TLS.
     struct PEMFile {

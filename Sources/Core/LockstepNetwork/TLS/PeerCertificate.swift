@@ -1,5 +1,5 @@
 #if TLS
-    import LockstepControl
+    import LockstepControlPlane
     import NIOSSL
 
     /// The node that a certificate names. It can be trusted once an authority's signature was checked.

@@ -1,6 +1,6 @@
 #if TLS
     import Glibc
-    import LockstepControl
+    import LockstepControlPlane
     import NIOSSL
 
     extension TLSCredentials {

@@ -1,5 +1,5 @@
 #if TLS
-    import LockstepControl
+    import LockstepControlPlane
 
     extension TLSCredentials {
         /// Performs a TLS handshake of the node with itself, to detect errors before a peer does.

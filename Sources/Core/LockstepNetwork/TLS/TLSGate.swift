@@ -1,5 +1,5 @@
 #if TLS
-    import LockstepControl
+    import LockstepControlPlane
     import NIOCore
     import NIOTLS
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Injects faults into real processes for a long time, and checks that no update is lost or repeated.
 struct SoakCommand: ParsableCommand {
@@ -102,8 +102,8 @@ struct SoakCommand: ParsableCommand {
 
     private func soakInWaves(from seed: UInt64) throws -> SoakReport {
         // On a busy host, live members may be suspected.
-        let setup = Fleet.Setup(
-            members: members, pollers: pollers, tolerated: [FleetWorker.excluded], sharesMore: coordination,
+        let setup = ProcessCluster.Setup(
+            members: members, pollers: pollers, tolerated: [WorkerProgram.excluded], sharesMore: coordination,
             mixesCalls: true, clients: Self.clients, isOverTCP: tcp, usesCanary: canary)
         let report = SoakReport(members: members, counting: WaveCluster.counts, seed: seed, options: fleetOptions)
         try Soak(limit: limit, report: report).run { try WaveCluster(setup, seed: $0, reportingTo: report) }
@@ -119,7 +119,7 @@ struct SoakCommand: ParsableCommand {
     }
 
     private func soakRolling(from seed: UInt64) throws -> SoakReport {
-        var setup = Fleet.Setup(
+        var setup = ProcessCluster.Setup(
             members: members, pollers: pollers, mixesCalls: true, clients: Self.clients, isOverTCP: tcp,
             dataFolder: durable ? try TemporaryFolder() : nil)
         setup.isStrict = true

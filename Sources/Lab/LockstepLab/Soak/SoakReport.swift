@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The events and the verdicts of all clusters of a soak.
 final class SoakReport: PrintableReport {
@@ -57,7 +57,7 @@ final class SoakReport: PrintableReport {
     func addEvidence(_ lines: [String]) { story += lines }
 
     /// Adds the verdict on a cluster that came to its end.
-    func add(_ verdict: FleetVerdict) {
+    func add(_ verdict: RunVerdict) {
         self[.acknowledged] += verdict.acknowledged
         self[.lost] += verdict.lost
         self[.duplicated] += verdict.duplicated

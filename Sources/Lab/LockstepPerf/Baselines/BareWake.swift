@@ -1,6 +1,6 @@
 import CLockstep
 import LockstepFabric
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how soon sleeping members can answer: the first gives a token to all others and gets it back from each.
 struct BareWake {

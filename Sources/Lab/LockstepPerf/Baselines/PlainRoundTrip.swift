@@ -1,6 +1,6 @@
 import CLockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures one request and its answer on a plain TCP connection: the first member asks, and the second echoes.
 struct PlainRoundTrip {

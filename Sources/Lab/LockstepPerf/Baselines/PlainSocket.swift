@@ -1,7 +1,7 @@
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A plain, blocking TCP socket: the baseline for the fabric.
 struct PlainSocket: ~Copyable {

@@ -1,7 +1,7 @@
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A network address, in the form that system calls take.
 struct SocketAddress {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures the atomic multicast of large arguments, on one host and between hosts.
 struct BulkCommand: ParsableCommand {

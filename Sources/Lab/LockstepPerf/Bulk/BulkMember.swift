@@ -5,7 +5,7 @@ import Glibc
 import Lockstep
 import LockstepCollectives
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The group of `lockstep-perf bulk`, whose replicas read every byte of every message.
 @Replicated

@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures `allReduce`, and the time until it goes on after a death.
 struct CollectivesCommand: ParsableCommand {

@@ -3,7 +3,7 @@ import Glibc
 import LockstepByzantine
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures Byzantine agreement beside the cost of its signatures, and beside a durable update.
 struct ByzantineCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
 import CLockstep
 import DequeModule
 import Lockstep
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One member's part of a measurement of calls. All members go through the same parts at the same time.
 struct CallsBench {

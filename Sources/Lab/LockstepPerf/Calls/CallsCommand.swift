@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how many calls all members execute, and how soon a caller has the result.
 struct CallsCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The results of measuring calls: the figures of a multicast with calls in place of messages, and raw messages in place of the
 /// bare ring.

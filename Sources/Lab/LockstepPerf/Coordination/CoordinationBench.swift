@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepConsole
 import LockstepCoordination
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One member's part of `lockstep-perf coordination`.
 struct CoordinationBench {

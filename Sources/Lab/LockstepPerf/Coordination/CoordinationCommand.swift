@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The coordination primitive to measure.
 enum Primitive: String, ExpressibleByArgument, CaseIterable {

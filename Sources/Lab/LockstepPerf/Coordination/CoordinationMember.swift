@@ -1,7 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A part of `lockstep-perf coordination` that the parent asks of a member.
 enum CoordinationStep: String {

@@ -3,7 +3,7 @@ import CLockstep
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 import Logging
 
 /// The options that the parent passes to every member of a measurement.

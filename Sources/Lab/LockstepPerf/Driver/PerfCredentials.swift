@@ -2,7 +2,7 @@ import Foundation
 import Lockstep
 import LockstepCertificates
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The certificates of the members of a measurement, in a folder that is removed when this object is released.
 final class PerfCredentials {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The option for each member's number of pollers.
 struct PollerOptions: ParsableArguments {

@@ -2,7 +2,7 @@ import Foundation
 import Lockstep
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The member processes of a measurement, which their parent starts, follows step by step, and always ends.
 ///

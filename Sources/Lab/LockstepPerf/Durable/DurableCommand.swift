@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures a durable group beside its disk and a group in memory.
 struct DurableCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Leads three member processes through the steps of `lockstep-perf durable`.
 final class DurableMeasurement {

@@ -3,8 +3,8 @@ import DequeModule
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
 import LockstepLog
+import LockstepProcessCluster
 import Logging
 import Synchronization
 

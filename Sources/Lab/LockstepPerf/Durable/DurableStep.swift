@@ -1,5 +1,5 @@
 import CLockstep
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A part of `lockstep-perf durable` that the parent asks of a member.
 enum DurableStep: String {

@@ -2,7 +2,7 @@ import ArgumentParser
 import Lockstep
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how the cost of hosting durable groups grows with their number.
 struct HostingCommand: AsyncParsableCommand {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how long updates pause when a member fails, leaves or joins.
 struct FailoverCommand: ParsableCommand {
@@ -51,24 +51,24 @@ struct FailoverCommand: ParsableCommand {
     }
 
     private func measure() throws -> FailoverFigures {
-        let fleet = try Fleet(Fleet.Setup(members: members, stateBytes: state))
+        let cluster = try ProcessCluster(ProcessCluster.Setup(members: members, stateBytes: state))
         let progress = ProgressLine()
         defer { progress.clear() }
         progress.show("The members find each other")
-        try fleet.settle()
+        try cluster.settle()
         var pauses: [UInt64] = []
         var quiet: [UInt64] = []
         for number in 1...trials {
             progress.show("Trial \(number) of \(trials)")
-            quiet.append(try fleet.longestPause(within: .milliseconds(100)))
-            pauses.append(try kind.tryOnce(with: fleet, number: number))
+            quiet.append(try cluster.longestPause(within: .milliseconds(100)))
+            pauses.append(try kind.tryOnce(with: cluster, number: number))
             // Restoring a large state takes time, and is unnecessary after the last trial.
-            if number < trials { try kind.restore(fleet, to: members, number: number) }
+            if number < trials { try kind.restore(cluster, to: members, number: number) }
         }
         progress.show("Comparing the replicas")
         return FailoverFigures(
             kind: kind, members: members, stateBytes: state, pauses: pauses, quiet: quiet,
-            verdict: try fleet.conclude()
+            verdict: try cluster.conclude()
         )
     }
 }

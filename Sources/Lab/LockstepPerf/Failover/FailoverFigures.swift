@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The results of measuring failovers.
 struct FailoverFigures {
@@ -10,7 +10,7 @@ struct FailoverFigures {
     let pauses: [UInt64]
     /// The longest pause in the undisturbed tenth of a second before each trial, in nanoseconds.
     let quiet: [UInt64]
-    let verdict: FleetVerdict
+    let verdict: RunVerdict
 
     var report: GoalReport { GoalReport(heading, rows: rows, fields: fields) }
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import CLockstep
 import Glibc
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The fate of some members in a trial.
 enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
@@ -16,40 +16,41 @@ enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
     case freeze
 
     /// Runs one trial. Returns the longest pause of the unaffected members, in nanoseconds.
-    func tryOnce(with fleet: Fleet, number: Int) throws -> UInt64 {
-        let victims = (0..<victimCount(among: fleet.members.count)).map { _ in dismissOne(of: fleet, number: number) }
-        fleet.watchPauses(endingAfter: lockstep_monotonic_ns())
-        try happen(to: victims, in: fleet)
-        try fleet.settle()
-        let pause = fleet.longestPause
+    func tryOnce(with cluster: ProcessCluster, number: Int) throws -> UInt64 {
+        let victims = (0..<victimCount(among: cluster.members.count)).map { _ in dismissOne(of: cluster, number: number)
+        }
+        cluster.watchPauses(endingAfter: lockstep_monotonic_ns())
+        try happen(to: victims, in: cluster)
+        try cluster.settle()
+        let pause = cluster.longestPause
         // A stopped member finds out that the others have continued without it.
         for victim in victims { victim.resume() }
-        try fleet.waitForEnds()
+        try cluster.waitForEnds()
         return pause
     }
 
-    /// Brings the fleet back to its size.
-    func restore(_ fleet: Fleet, to size: Int, number: Int) throws {
-        if self == .join { dismissOne(of: fleet, number: number).terminate() }
-        while fleet.members.count < size { try fleet.start() }
-        try fleet.waitForEnds()
-        try fleet.settle()
+    /// Brings the process cluster back to its size.
+    func restore(_ cluster: ProcessCluster, to size: Int, number: Int) throws {
+        if self == .join { dismissOne(of: cluster, number: number).terminate() }
+        while cluster.members.count < size { try cluster.start() }
+        try cluster.waitForEnds()
+        try cluster.settle()
     }
 
     /// Dismisses the leader, or one of the other members in turn.
-    private func dismissOne(of fleet: Fleet, number: Int) -> ChildProcess {
-        let names = fleet.namesByRank
+    private func dismissOne(of cluster: ProcessCluster, number: Int) -> ChildProcess {
+        let names = cluster.namesByRank
         let name = self == .leader ? names[0] : names[1 + number % (names.count - 1)]
-        return fleet.dismiss(name, allowing: [end])
+        return cluster.dismiss(name, allowing: [end])
     }
 
-    private func happen(to victims: [ChildProcess], in fleet: Fleet) throws {
+    private func happen(to victims: [ChildProcess], in cluster: ProcessCluster) throws {
         switch self {
         case .kill, .leader, .allButOne: for victim in victims { victim.kill() }
         case .stop: for victim in victims { victim.stop() }
         case .leave: for victim in victims { victim.terminate() }
-        case .join: try fleet.start()
-        case .freeze: try fleet.freeze(for: .seconds(1))
+        case .join: try cluster.start()
+        case .freeze: try cluster.freeze(for: .seconds(1))
         }
     }
 
@@ -64,7 +65,7 @@ enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
     private var end: ProcessStatus {
         switch self {
         case .kill, .leader, .allButOne: .signal(SIGKILL)
-        case .stop: FleetWorker.excluded
+        case .stop: WorkerProgram.excluded
         case .leave, .join, .freeze: .code(0)
         }
     }

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The percentiles of measured times, in nanoseconds.
 struct Percentiles: Codable, Equatable {

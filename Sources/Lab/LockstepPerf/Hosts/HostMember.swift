@@ -1,6 +1,6 @@
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 import Logging
 
 /// A member of a measurement that was started by hand.

@@ -1,7 +1,7 @@
 import Glibc
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// A network namespace for each machine, and one for a router between them.
 ///

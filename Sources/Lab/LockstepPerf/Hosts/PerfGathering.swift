@@ -2,7 +2,7 @@ import Distributed
 import Foundation
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The measurement plans and results that manually started members exchange.
 @Replicated

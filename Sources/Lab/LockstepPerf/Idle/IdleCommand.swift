@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures the cost of idle nodes.
 struct IdleCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The resource usage of an idle member.
 struct IdleFigures: Codable, Equatable {

@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepConsole
 import LockstepFabric
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The location of the benchmark's own words, the same in the region of every member.
 struct BenchmarkMemory: Sendable {

@@ -2,7 +2,7 @@ import ArgumentParser
 import DequeModule
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 import LockstepSettings
 
 /// One member of the cluster that `Benchmarks/run mirror` measures. The member takes its configuration from the settings.

@@ -4,8 +4,8 @@ import Glibc
 import Lockstep
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
 import LockstepMonitoring
+import LockstepProcessCluster
 
 /// The use of the members' monitoring ports during a measurement.
 enum MonitoringUse: String, ExpressibleByArgument, CaseIterable {

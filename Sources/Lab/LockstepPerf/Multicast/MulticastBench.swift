@@ -1,7 +1,7 @@
 import CLockstep
 @_spi(RawGroups) import Lockstep
 import LockstepFabric
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One member's part of a measurement. All members go through the same parts at the same time.
 struct MulticastBench {

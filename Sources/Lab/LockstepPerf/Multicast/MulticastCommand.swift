@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how many messages all members receive from each other, and how soon.
 struct MulticastCommand: AsyncParsableCommand {

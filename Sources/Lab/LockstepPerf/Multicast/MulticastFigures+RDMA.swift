@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 extension MulticastFigures {
     /// The cost of one message per peer, in units that do not depend on the machine's speed.

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 extension MulticastFigures {
     var report: GoalReport {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The schedule of a measurement. The parts take turns, several times, so that a machine that becomes slower or faster
 /// changes all of them alike.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures calls by key, batches, calls between groups, resizing and joining.
 struct ShardsCommand: ParsableCommand {

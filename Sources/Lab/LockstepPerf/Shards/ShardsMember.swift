@@ -1,7 +1,7 @@
 import ArgumentParser
 import DequeModule
 import Glibc
-import LockstepFleet
+import LockstepProcessCluster
 import LockstepShards
 
 /// A part of `lockstep-perf shards` that the parent asks of a member.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures a large state in a `Dictionary` and in a `ReplicatedMap`.
 struct StateCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// The figures of `lockstep-perf state` for both collections.
 struct StateComparison {

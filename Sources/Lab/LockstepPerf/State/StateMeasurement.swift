@@ -2,8 +2,8 @@ import Glibc
 import Lockstep
 import LockstepCollections
 import LockstepCoreTesting
-import LockstepFleet
 import LockstepLog
+import LockstepProcessCluster
 
 /// Leads three member processes through the steps of `lockstep-perf state`, with one kind of collection.
 struct StateMeasurement {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepProcessCluster
 import Logging
 
 /// A part of `lockstep-perf state` that the parent asks of a member.

@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures streams through their Swift interface.
 struct StreamsCommand: ParsableCommand {

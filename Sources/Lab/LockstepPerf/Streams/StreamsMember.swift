@@ -1,8 +1,8 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
 import LockstepKafka
+import LockstepProcessCluster
 import LockstepStreams
 
 /// A part of `lockstep-perf streams` that the parent asks of a member.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how long a newcomer waits for the state of a group.
 struct TransferCommand: ParsableCommand {

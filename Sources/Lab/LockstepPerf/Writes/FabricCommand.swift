@@ -1,6 +1,6 @@
 import ArgumentParser
 import LockstepConsole
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures the fabric alone, without the protocols above it.
 struct FabricCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
 import Lockstep
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One of the two members between which writes are measured. Both go through the same parts at the same time.
 struct WriteBench {

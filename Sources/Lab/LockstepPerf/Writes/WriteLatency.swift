@@ -1,6 +1,6 @@
 import CLockstep
 import LockstepFabric
-import LockstepFleet
+import LockstepProcessCluster
 
 /// Measures how soon the second member sees a write of the first: half of the time of a round trip.
 struct WriteLatency {

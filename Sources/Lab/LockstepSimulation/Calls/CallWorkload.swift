@@ -5,13 +5,13 @@ import LockstepProtocol
 final class CallWorkload: Workload {
     /// The replica limit of each group.
     private let sizes: [Int]
-    private let books: [CallBook]
+    private let books: [CallChecker]
     private unowned let world: ClusterWorld
 
     init(_ world: ClusterWorld) {
         self.world = world
         sizes = world.scenario.groupSizes
-        books = sizes.map { _ in CallBook() }
+        books = sizes.map { _ in CallChecker() }
     }
 
     var groups: [GroupID] { sizes.indices.map { GroupID("chronicle-\($0)") } }
@@ -65,7 +65,7 @@ final class CallProgram: Program, @unchecked Sendable {
     private struct Caller {
         let group: GroupID
         let placement: ReplicaPlacement
-        let book: CallBook
+        let book: CallChecker
         var handle: Chronicle.Handle?
         /// The calls that are made as soon as there is a handle.
         var wanted: [Call] = []
@@ -75,7 +75,7 @@ final class CallProgram: Program, @unchecked Sendable {
     private static let lateness: Int64 = 10_000
 
     init(
-        _ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallBook)],
+        _ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallChecker)],
         options: GroupOptions = GroupOptions()
     ) {
         self.engine = engine
@@ -126,7 +126,7 @@ final class CallProgram: Program, @unchecked Sendable {
     }
 
     /// Crashes the process in the middle of a call.
-    private func end(at call: UInt64, _ book: CallBook) {
+    private func end(at call: UInt64, _ book: CallChecker) {
         guard !engine.hasEnded else { return }
         process.note("ends at call \(call)")
         process.world.check { try book.note(call, hasEnded: process.name) }
@@ -187,7 +187,7 @@ final class CallProgram: Program, @unchecked Sendable {
     }
 
     private func want(
-        _ group: Int, _ call: @escaping @Sendable (Chronicle.Handle, CallBook) async throws -> Void
+        _ group: Int, _ call: @escaping @Sendable (Chronicle.Handle, CallChecker) async throws -> Void
     ) {
         guard !engine.hasEnded else { return }
         let place = min(group, callers.count - 1)
@@ -209,7 +209,7 @@ final class CallProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func call(_ book: CallBook, _ run: (UInt64) async throws -> Int) async throws {
+    private func call(_ book: CallChecker, _ run: (UInt64) async throws -> Int) async throws {
         let call = book.begin()
         let number = beginCall()
         process.note("makes call \(call)")
@@ -232,7 +232,7 @@ final class CallProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func ask(_ book: CallBook, isLocal: Bool, _ query: () async throws -> [UInt64]) async throws {
+    private func ask(_ book: CallChecker, isLocal: Bool, _ query: () async throws -> [UInt64]) async throws {
         let least = isLocal ? 0 : book.latest
         let number = beginCall()
         let calls = try? await query()

@@ -7,11 +7,11 @@ import LockstepCoordination
 final class CoordinationWorkload: Workload, @unchecked Sendable {
     let scenario: CoordinationScenario
     let injectedBug: CoordinationBug?
-    let holds = HoldBook()
-    let meetings: MeetingBook
-    let items = ItemBook()
-    let values = ValueBook()
-    let news = NewsBook()
+    let holds = HoldChecker()
+    let meetings: MeetingChecker
+    let items = ItemChecker()
+    let values = ValueChecker()
+    let news = NewsChecker()
     unowned let world: ClusterWorld
     /// The processes that have users, including ended ones.
     private(set) var parties: [CoordinationParty] = []
@@ -22,7 +22,7 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         self.world = world
         self.injectedBug = injectedBug
         scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
-        meetings = MeetingBook(parties: scenario.parties)
+        meetings = MeetingChecker(parties: scenario.parties)
     }
 
     var now: Int64 { world.clock.now }

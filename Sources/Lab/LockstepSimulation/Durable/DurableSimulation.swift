@@ -54,7 +54,7 @@ private final class DurableRun {
     private let trace: SimulationTrace
     private let setup: DurableSetup
     private let damage: DirectoryDamage
-    private let book = CallBook()
+    private let book = CallChecker()
     /// The directory of each node of the next cluster. The founders come first.
     private var directories: [SimulatedDirectory]
     private var time: Int64 = 0

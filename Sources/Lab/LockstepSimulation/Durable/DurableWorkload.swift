@@ -5,13 +5,13 @@ import LockstepProtocol
 final class DurableWorkload: Workload {
     private unowned let world: ClusterWorld
     private let setup: DurableSetup
-    private let book: CallBook
+    private let book: CallChecker
     /// True if a fault may make nodes refuse the group.
     private let allowsRefusals: Bool
     /// The number of updates that were answered when the faults ended.
     private var answeredBefore = Int.max
 
-    init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallBook, allowsRefusals: Bool) {
+    init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallChecker, allowsRefusals: Bool) {
         self.world = world
         self.setup = setup
         self.book = book

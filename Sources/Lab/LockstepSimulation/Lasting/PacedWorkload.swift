@@ -4,7 +4,7 @@ import Lockstep
 final class PacedWorkload: Workload {
     /// The nodes that call at the full pace. The other nodes call rarely.
     var callers: [Int] = []
-    let book = CallBook()
+    let book = CallChecker()
     private unowned let world: ClusterWorld
     private let options: GroupOptions
 

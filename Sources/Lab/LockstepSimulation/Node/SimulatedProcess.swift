@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// One thread steps all of a simulation. It enters a process before it runs any code of it, and lets the tasks of the process go
 /// on one piece after the other.
-package final class SimulatedProcess: Surroundings {
+package final class SimulatedProcess: Environment {
     private struct State {
         var jobs: Deque<Job> = []
         var threads: [SimulatedThread] = []

@@ -6,12 +6,12 @@ import LockstepProtocol
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 final class RawWorkload: Workload, @unchecked Sendable {
-    private let books: [MessageBook]
+    private let books: [MessageChecker]
     private unowned let world: ClusterWorld
 
     init(_ world: ClusterWorld) {
         self.world = world
-        books = world.scenario.groupSizes.map { _ in MessageBook() }
+        books = world.scenario.groupSizes.map { _ in MessageChecker() }
     }
 
     /// A raw group has no state that could be lost.
@@ -52,13 +52,13 @@ final class RawProgram: Program, @unchecked Sendable {
     /// The node's part in one of the groups.
     private struct Sender {
         let placement: ReplicaPlacement
-        let book: MessageBook
+        let book: MessageChecker
         var ticks: RawGroup<RawLog>?
         /// The number of messages to send as soon as the node takes part.
         var wanted = 0
     }
 
-    init(_ engine: ClusterEngine, _ groups: [(ReplicaPlacement, MessageBook)]) {
+    init(_ engine: ClusterEngine, _ groups: [(ReplicaPlacement, MessageChecker)]) {
         self.engine = engine
         senders = groups.map { Sender(placement: $0, book: $1) }
     }
@@ -136,7 +136,7 @@ final class RawProgram: Program, @unchecked Sendable {
 struct RawLog: RawReceiver {
     /// The engine holds the replica.
     private(set) weak var engine: ClusterEngine?
-    let book: MessageBook
+    let book: MessageChecker
 
     mutating func receive(_ message: RawMessage, _ bytes: RawSpan) {
         let first = bytes.unsafeLoadUnaligned(as: UInt64.self)

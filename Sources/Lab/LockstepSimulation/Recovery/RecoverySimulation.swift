@@ -42,7 +42,7 @@ private final class RecoveryRun {
     private let faults: ClusterFaults
     private let directories: [SimulatedDirectory]
     private let seedCount: Int
-    private let book = CallBook()
+    private let book = CallChecker()
     private let world: ClusterWorld
 
     init(_ simulation: RecoverySimulation) {
@@ -146,11 +146,11 @@ private final class RecoveryRun {
 private final class RecoveryWorkload: Workload {
     private unowned let world: ClusterWorld
     private let options: GroupOptions
-    private let book: CallBook
+    private let book: CallChecker
     /// The number of updates that were answered when the faults ended.
     private var answeredBefore = 0
 
-    init(_ world: ClusterWorld, _ options: GroupOptions, _ book: CallBook) {
+    init(_ world: ClusterWorld, _ options: GroupOptions, _ book: CallChecker) {
         self.world = world
         self.options = options
         self.book = book

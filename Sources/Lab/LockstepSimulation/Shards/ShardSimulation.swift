@@ -31,7 +31,7 @@ package struct ShardSimulation: Sendable {
                 if setup.upgrade == .rolling { scenario.restartFoundersInTurn() }
                 return scenario
             } workload: {
-                ShardWorkload($0, setup, ShardBook())
+                ShardWorkload($0, setup, ShardChecker())
             }.run()
         }
         return SimulatedProcess.runAlone { [random] in
@@ -43,7 +43,7 @@ package struct ShardSimulation: Sendable {
     /// Runs one cluster until all nodes crash, and a second one on the same disks until all is done.
     private func run(_ setup: ShardSetup, _ durable: DurableSetup, _ random: SharedRandom) -> ClusterSimulation.Result {
         let trace = SimulationTrace(isOn: isTraced)
-        let book = ShardBook()
+        let book = ShardChecker()
         let directories = "abcde".prefix(durable.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
         var time: Int64 = 0
         var incarnation: UInt64 = 1

@@ -14,14 +14,14 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     static let keys = ["b", "c", "d", "a", "{c}1", "{a}1", "{a}2", "{a}3"]
 
     let setup: ShardSetup
-    let book: ShardBook
+    let book: ShardChecker
     unowned let world: ClusterWorld
     /// True once a program has found all calls after the faults, with no slot moving or held.
     var isVerified = false
     /// For each program, a closure that lets it read a key at once.
     fileprivate var readers: [(String) -> Void] = []
 
-    init(_ world: ClusterWorld, _ setup: ShardSetup, _ book: ShardBook) {
+    init(_ world: ClusterWorld, _ setup: ShardSetup, _ book: ShardChecker) {
         self.world = world
         self.setup = setup
         self.book = book
@@ -80,7 +80,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
     private unowned let engine: ClusterEngine
     private let workload: ShardWorkload
     private var isDissolved = false
-    private var book: ShardBook { workload.book }
+    private var book: ShardChecker { workload.book }
     private var world: ClusterWorld { workload.world }
     /// False once the node has died, so that its program gets no answer.
     private var isAlive: Bool { !isDissolved && !engine.hasEnded }

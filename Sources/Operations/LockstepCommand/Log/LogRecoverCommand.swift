@@ -96,7 +96,7 @@ struct LogRecoverCommand: ParsableCommand {
             return (group.id.name, storage)
         }
         for name in explain(groups, on: address.node) ?? [] {
-            try NodeOrder.acceptLoss(group: name).give(to: address)
+            try AdminCommand.acceptLoss(group: name).give(to: address)
             Terminal.writeLine("The loss is accepted: \"\(name)\" goes on.")
         }
     }

@@ -1,4 +1,4 @@
-import LockstepBase
+import LockstepEncoding
 import Testing
 
 @testable import LockstepEngine

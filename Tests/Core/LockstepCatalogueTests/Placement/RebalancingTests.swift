@@ -3,7 +3,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepCluster
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 
 @Suite("Damaged network messages")

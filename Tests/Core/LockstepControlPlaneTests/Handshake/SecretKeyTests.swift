@@ -1,7 +1,7 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 /// The test vectors are those of RFC 4231.
 @Suite("Message authentication")

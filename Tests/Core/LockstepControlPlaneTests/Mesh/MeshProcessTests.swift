@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("The mesh between processes", .onOwnThreads, .timeLimit(.minutes(2)))

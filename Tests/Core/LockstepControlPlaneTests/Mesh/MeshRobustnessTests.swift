@@ -3,7 +3,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 private let node = MeshNode(name: "é", incarnation: 2, process: 3, regionSize: 4)

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 @Suite("The pace of states between hosts")
 struct PacerTests {

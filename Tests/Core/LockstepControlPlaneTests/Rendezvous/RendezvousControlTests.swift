@@ -2,7 +2,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("Mesh events during the rendezvous")

@@ -2,7 +2,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// Returns the names of the entries in a folder of /proc.

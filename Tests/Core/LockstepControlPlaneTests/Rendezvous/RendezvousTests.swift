@@ -4,7 +4,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// Joins all of them at once; in the order given.

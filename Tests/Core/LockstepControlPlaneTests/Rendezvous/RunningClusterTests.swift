@@ -5,7 +5,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("Rendezvous with a running cluster", .timeLimit(.minutes(2)))

@@ -3,7 +3,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("The time limit of a connection between hosts", .timeLimit(.minutes(2)))

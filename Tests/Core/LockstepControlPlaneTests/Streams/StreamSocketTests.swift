@@ -2,7 +2,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("A connection between hosts", .timeLimit(.minutes(2)))

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 extension EncodingTests {
     /// A value that a closure encodes.

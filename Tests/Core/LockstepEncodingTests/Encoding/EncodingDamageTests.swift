@@ -3,7 +3,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 extension EncodingTests {
     @Suite("Damaged encodings")

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepFixtures
 
 extension EncodingTests {

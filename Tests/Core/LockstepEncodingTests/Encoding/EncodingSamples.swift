@@ -1,7 +1,7 @@
 import Foundation
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 /// The namespace of the encoding tests and their helpers.
 enum EncodingTests {}

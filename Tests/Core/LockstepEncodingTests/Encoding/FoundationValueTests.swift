@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import LockstepBase
+@testable import LockstepEncoding
 
 /// A value as its own `encode(to:)` writes it.
 private struct ThroughCodable<Value: Encodable>: Encodable {

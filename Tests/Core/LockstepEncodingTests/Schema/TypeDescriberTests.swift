@@ -3,7 +3,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepFixtures
 
 /// Types that are described by running their decoders.

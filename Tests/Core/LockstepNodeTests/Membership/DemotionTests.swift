@@ -2,7 +2,7 @@ import Glibc
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 @testable import LockstepFixtures
 

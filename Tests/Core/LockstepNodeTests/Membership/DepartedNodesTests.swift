@@ -3,7 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("The connections and the memory of former incarnations", .timeLimit(.minutes(2)))

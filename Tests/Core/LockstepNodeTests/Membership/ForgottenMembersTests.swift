@@ -2,7 +2,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("Forgotten members", .timeLimit(.minutes(2)))
@@ -64,7 +64,7 @@ struct ForgottenMembersTests {
             #expect(await code { try await nodes[0].membership.forget([name]) } == .invalidConfiguration, "\(name)")
         }
         let address = StatusAddress(cluster: cluster.name, node: "a")
-        #expect(await code { try NodeOrder.forget(["b"]).give(to: address) } == .invalidConfiguration)
+        #expect(await code { try AdminCommand.forget(["b"]).give(to: address) } == .invalidConfiguration)
         await leave(nodes)
     }
 }

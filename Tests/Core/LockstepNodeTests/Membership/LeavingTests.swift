@@ -2,7 +2,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 @Suite("Leaving", .timeLimit(.minutes(2)))
@@ -46,9 +46,11 @@ struct LeavingTests {
             }
             _ = try await ledger?.deposit(1, to: "x")
             let address = StatusAddress(cluster: nodes[0].configuration.cluster, node: "a")
-            let error = #expect(throws: LockstepError.self) { try NodeOrder.drain(isForced: false).give(to: address) }
+            let error = #expect(throws: LockstepError.self) {
+                try AdminCommand.drain(isForced: false).give(to: address)
+            }
             #expect(error?.message.contains(count == 1 ? "only replica" : "suspended") == true)
-            try NodeOrder.drain(isForced: true).give(to: address)
+            try AdminCommand.drain(isForced: true).give(to: address)
             #expect(await nodes[0].lifecycle.incarnation.failure == nil)
         }
     }

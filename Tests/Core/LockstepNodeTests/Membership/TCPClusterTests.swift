@@ -5,7 +5,7 @@ import NIOPosix
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 @testable import LockstepNetwork
 

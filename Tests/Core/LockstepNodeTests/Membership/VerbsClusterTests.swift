@@ -5,7 +5,7 @@ import Logging
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// Nodes that speak over the RDMA devices of the test rig, one for each; elsewhere there are none to test with.

@@ -4,7 +4,7 @@ import LockstepFabric
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepFixtures
 
 /// One cluster that meets each fault in turn on the RDMA devices of the test rig. It is short enough for CI.

@@ -4,9 +4,10 @@ import LockstepMonitoring
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
-@testable import LockstepControl
+@testable import LockstepControlPlane
+@testable import LockstepEncoding
 @testable import LockstepFixtures
+@testable import LockstepThreads
 
 @Suite("Reports of a node", .timeLimit(.minutes(1)))
 struct NodeReportTests {

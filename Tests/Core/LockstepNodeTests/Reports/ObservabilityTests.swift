@@ -7,7 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 
 /// Carries one string through the process's instrument.

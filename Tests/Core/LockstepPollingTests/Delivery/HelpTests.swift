@@ -3,7 +3,7 @@ import Synchronization
 import Testing
 
 @_spi(RawGroups) @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 @testable import LockstepEngine
 @_spi(RawGroups) @testable import LockstepFixtures
 

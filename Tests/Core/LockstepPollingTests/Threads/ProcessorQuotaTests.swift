@@ -1,7 +1,8 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
+@testable import LockstepThreads
 
 @Suite("Processor quotas")
 struct ProcessorQuotaTests {

@@ -2,8 +2,9 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepEngine
+@testable import LockstepThreads
 
 /// Spinning depends on the host and on other claims to its cores. These tests check properties that hold either way.
 @Suite("Spinners")

@@ -3,7 +3,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
-@testable import LockstepControl
+@testable import LockstepControlPlane
 
 private enum Caller {
     @TaskLocal static var name = "none"

@@ -1,8 +1,9 @@
 import Testing
 
 @testable import Lockstep
-@testable import LockstepBase
+@testable import LockstepEncoding
 @testable import LockstepEngine
+@testable import LockstepThreads
 
 @Suite("The yield policy")
 struct YieldPolicyTests {

@@ -2,7 +2,7 @@ import LockstepConsole
 import Testing
 
 @testable import LockstepDemo
-@testable import LockstepFleet
+@testable import LockstepProcessCluster
 
 @Suite("The latency histogram")
 struct LatencyHistogramTests {

@@ -3,7 +3,7 @@ import LockstepTestSupport
 import Testing
 
 @testable import LockstepLab
-@testable import LockstepFleet
+@testable import LockstepProcessCluster
 
 /// A cluster without processes, which is spent after two rounds of one kill each.
 private final class ScriptedCluster: SoakCluster {
@@ -33,8 +33,8 @@ private final class ScriptedCluster: SoakCluster {
     }
 
     func check() {
-        let replica = FleetVerdict.Replica(name: "m0", sequences: [1: 70])
-        report.add(FleetVerdict([replica], acknowledged: [(1, 70 + lost)]))
+        let replica = RunVerdict.Replica(name: "m0", sequences: [1: 70])
+        report.add(RunVerdict([replica], acknowledged: [(1, 70 + lost)]))
     }
 
     func finish() { report[.falseSuspicions] += 1 }

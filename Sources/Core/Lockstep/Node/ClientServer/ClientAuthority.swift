@@ -5,7 +5,7 @@ package struct ClientAuthority: Sendable {
     /// Notes that the credentials of a name have connected.
     let noteUse: @Sendable (_ name: String) -> Void
     /// Carries out an operator's order; nil if the node has ended.
-    let answer: @Sendable (NodeOrder, _ author: String) async -> NodeOrder.Answer?
+    let answer: @Sendable (AdminCommand, _ author: String) async -> AdminCommand.Answer?
 
     /// Begins a backup, which lasts until the result is released; nil if the node has ended.
     let beginBackup: @Sendable (_ author: String) -> Backup?

@@ -147,7 +147,7 @@ package final class ClientServerLoop: SocketLoop {
         }
     }
 
-    private func begin(_ order: NodeOrder, of guest: ClientGuest) {
+    private func begin(_ order: AdminCommand, of guest: ClientGuest) {
         guard let author = checkOperator(guest) else { return }
         guest.hasGivenOrder = true
         guest.unanswered += 1

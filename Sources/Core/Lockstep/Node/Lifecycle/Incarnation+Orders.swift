@@ -3,23 +3,23 @@ import Logging
 
 extension Incarnation {
     /// Logs an operator's order with its author, and carries it out. For a drain, it only checks that this node may leave.
-    func answer(_ order: NodeOrder, of author: String) async -> NodeOrder.Answer {
+    func answer(_ order: AdminCommand, of author: String) async -> AdminCommand.Answer {
         let view = membership.view
         var metadata: Logger.Metadata = ["order": "\(order)", "author": "\(author)"]
         if order != .listMembers { logger.notice("an operator gives an order", metadata: metadata) }
         do {
             try await carryOut(order)
-            return NodeOrder.Answer(view, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
+            return AdminCommand.Answer(view, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
         } catch {
             let reason = (error as? LockstepError)?.message ?? "\(error)"
             metadata["reason"] = "\(reason)"
             logger.notice("an order has failed", metadata: metadata)
-            return NodeOrder.Answer(refusal: reason)
+            return AdminCommand.Answer(refusal: reason)
         }
     }
 
-    private func carryOut(_ order: NodeOrder) async throws {
-        let timeout = NodeOrder.timeout * 4 / 5
+    private func carryOut(_ order: AdminCommand) async throws {
+        let timeout = AdminCommand.timeout * 4 / 5
         switch order {
         case .forget(let names): try await membership.forget(names)
         case .acceptLoss(let group): try await acceptLoss(in: group)

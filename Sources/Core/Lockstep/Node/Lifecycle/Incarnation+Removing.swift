@@ -9,7 +9,7 @@ extension Incarnation {
             let isKnown = try await isForced ? true : hasVoter(name)
             if name != view.me.name, isKnown {
                 // A slow disk must not leave the node denied and still a voter.
-                async let settled = denialKeeper.settle(denial, by: (NodeOrder.timeout * 3 / 4).deadline)
+                async let settled = denialKeeper.settle(denial, by: (AdminCommand.timeout * 3 / 4).deadline)
                 try await retire(name)
                 _ = try await settled
                 return
@@ -40,11 +40,11 @@ extension Incarnation {
 
     /// Takes a node out of the voters of all durable groups. A node that merely ends stays a voter.
     func retire(_ name: String) async throws {
-        try await registry.send(.retired(node: name), by: (NodeOrder.timeout / 2).deadline)
+        try await registry.send(.retired(node: name), by: (AdminCommand.timeout / 2).deadline)
     }
 
     private func hasVoter(_ name: String) async throws -> Bool {
-        let answer = try await within(NodeOrder.timeout / 4) { [registry] () -> Bool in
+        let answer = try await within(AdminCommand.timeout / 4) { [registry] () -> Bool in
             try await registry.on(registry.pollers.first) { $0.catalogue.state.hasVoter(name) }
         }
         guard let answer else {
@@ -56,7 +56,7 @@ extension Incarnation {
 
     /// Throws if a group would lose its state or be suspended without a member.
     func checkDeparture(of member: ClusterView.Member, handsOver: Bool) async throws {
-        let harms = try await within(NodeOrder.timeout / 2) { [registry] () -> [String] in
+        let harms = try await within(AdminCommand.timeout / 2) { [registry] () -> [String] in
             try await registry.on(registry.pollers.first) { loop in
                 loop.catalogue.state.harms(without: member, in: loop.view, handsOver: handsOver)
             }

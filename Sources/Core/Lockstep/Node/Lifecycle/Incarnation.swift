@@ -161,7 +161,7 @@ final class Incarnation: Sendable {
     /// Lets a durable group go on without the holders that it waits for.
     func acceptLoss(in group: String) async throws {
         logger.warning("an operator accepts the loss of updates", metadata: ["group": "\(group)"])
-        try await registry.send(.durable(group: group, .acceptLoss), by: (NodeOrder.timeout / 2).deadline)
+        try await registry.send(.durable(group: group, .acceptLoss), by: (AdminCommand.timeout / 2).deadline)
     }
 
     /// The reason why the node is out of its cluster, if it was not asked to leave.

@@ -93,6 +93,6 @@ extension Incarnation {
                 `lockstep status` lists the hosted groups, and `lockstep log describe` those of a directory.
                 """)
         }
-        try await deleter.delete(group, within: NodeOrder.timeout * 4 / 5)
+        try await deleter.delete(group, within: AdminCommand.timeout * 4 / 5)
     }
 }

@@ -92,7 +92,7 @@ final class NodeLifecycle: Sendable {
 
     private func serveOrder(on socket: LocalSocket) async {
         var isDrained = false
-        await NodeOrder.serve(socket) { order, author in
+        await AdminCommand.serve(socket) { order, author in
             let answer = await incarnation.answer(order, of: author)
             if case .drain = order { isDrained = answer.refusal == nil }
             return answer

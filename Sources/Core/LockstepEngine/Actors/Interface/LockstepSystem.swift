@@ -12,7 +12,7 @@ import Synchronization
 /// ```
 public final class LockstepSystem: DistributedActorSystem {
     /// An actor's identity is its group, and perhaps a key.
-    public typealias ActorID = LockstepBase.ActorID
+    public typealias ActorID = LockstepEncoding.ActorID
     /// Arguments and results can be encoded and cross threads.
     public typealias SerializationRequirement = any Codable & Sendable
     /// Collects the arguments of a call.

@@ -17,7 +17,7 @@ package struct CatalogueState: Codable, Sendable {
     package private(set) var began: Timestamp?
     package private(set) var deletions = Deletions()
     package private(set) var denialLedger = DenialLedger()
-    package private(set) var quarantines = QuarantineBook()
+    package private(set) var quarantines = QuarantineTable()
     /// The numbers of deleted groups, which are used again.
     private var freeGroupNumbers: [Int] = []
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.

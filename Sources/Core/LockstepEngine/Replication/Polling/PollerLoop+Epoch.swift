@@ -199,7 +199,7 @@ extension PollerLoop {
         answerLeaveWaiters()
         guard catalogue.isWhole else { return }
         onCatalogue?(catalogue.state, view)
-        if let book = ownCatalogue?.state.quarantines { poller.lags.quarantineBook.withLock { $0 = book } }
+        if let book = ownCatalogue?.state.quarantines { poller.lags.quarantineTable.withLock { $0 = book } }
         reportEnds()
         let engines = changed.compactMap { groupTable.value[$0] }
         for engine in engines where !engine.value.hasFailed {

@@ -644,7 +644,7 @@ package final class PollerLoop {
     }
 
     private func expire() {
-        let now = LockstepBase.now()
+        let now = LockstepThreads.now()
         if isFirst { membership.expireCalls(at: now) }
         if delayMeter.deadline <= now { delayMeter.sample(self, at: now) }
         forEachAwaited { engine in

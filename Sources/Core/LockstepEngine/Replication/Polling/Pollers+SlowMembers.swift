@@ -4,7 +4,7 @@ import Synchronization
 extension Pollers {
     /// The nodes that were put in quarantine and have not returned, by name.
     package var quarantines: [ClusterView.Quarantine] {
-        lags.quarantineBook.withLock(\.self).quarantines(at: clock.nanoseconds, first: lags.limits.quarantine)
+        lags.quarantineTable.withLock(\.self).quarantines(at: clock.nanoseconds, first: lags.limits.quarantine)
     }
 
     /// Tells the membership's machine which members the pollers complain of, whether a poller is in a long step, and how full the disk is.

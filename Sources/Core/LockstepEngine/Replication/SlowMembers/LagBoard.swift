@@ -23,7 +23,7 @@ package final class LagBoard: Sendable {
     }
 
     package let limits: LagLimits
-    let quarantineBook = Mutex(QuarantineBook())
+    let quarantineTable = Mutex(QuarantineTable())
     private let log: NodeLog?
     private let state = Mutex(State())
 

@@ -1,4 +1,4 @@
-@_spi(Services) import LockstepBase
+@_spi(Services) import LockstepEncoding
 
 /// Reads a state from chunks, and waits for chunks that have not arrived.
 struct StateChunkReader {

@@ -4,7 +4,7 @@ import Lockstep
 import LockstepCollectives
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 import Logging
 
 /// Kills participants during reductions, and checks every result that any of them has got.

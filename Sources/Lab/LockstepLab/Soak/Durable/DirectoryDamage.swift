@@ -1,8 +1,8 @@
 import Glibc
 import Lockstep
 import LockstepCoreTesting
-import LockstepFleet
 import LockstepLog
+import LockstepProcessCluster
 
 /// Damage to the data directory of a member that does not run.
 enum DirectoryDamage: Equatable {
@@ -20,7 +20,7 @@ enum DirectoryDamage: Equatable {
         let stores = try paths.map { try LogStore.open(LocalDisk($0), .read) }
         let identities = Set(stores.map(\.manifest.identity))
         return stores.allSatisfy { store in
-            let history = store.reader(of: FleetWorker.group.name).history
+            let history = store.reader(of: WorkerProgram.group.name).history
             let sets = Set(history.stored.vote.sets.map { Set($0.holders.keys) })
             return store.damagedManifests.isEmpty && !history.isDamaged && sets == [identities]
         }
@@ -55,7 +55,7 @@ enum DirectoryDamage: Equatable {
 
     /// Returns the files of a kind with their bytes in use: most of a segment is zeros.
     private static func files(_ target: Target, on disk: LocalDisk) throws -> [(String, Range<Int>)] {
-        let history = try LogStore.open(disk, .read).reader(of: FleetWorker.group.name).history
+        let history = try LogStore.open(disk, .read).reader(of: WorkerProgram.group.name).history
         if target == .segment { return history.extents.map { ($0.segment.file, $0.bytes) } }
         let names =
             target == .snapshot ? history.snapshots.flatMap(\.layers).map(\.file) : ["manifest-a", "manifest-b"]

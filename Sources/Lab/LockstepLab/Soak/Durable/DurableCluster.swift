@@ -1,7 +1,7 @@
 import Glibc
 import LockstepCoreTesting
-import LockstepFleet
 import LockstepLog
+import LockstepProcessCluster
 
 /// One durable cluster of a soak. Each round has a fault of some members, and then a restart of all.
 final class DurableCluster: SoakCluster {
@@ -12,7 +12,7 @@ final class DurableCluster: SoakCluster {
 
     private let report: SoakReport
     private let folder: TemporaryFolder
-    private let fleet: Fleet
+    private let cluster: ProcessCluster
     /// The file system of the first member; nil if this user cannot mount one.
     private let small: SmallFileSystem?
     private let names: [String]
@@ -26,7 +26,7 @@ final class DurableCluster: SoakCluster {
 
     init(seed: UInt64, members: Int, pollers: Int, reportingTo report: SoakReport) throws {
         let folder = try TemporaryFolder()
-        let names = (0..<members).map(Fleet.name)
+        let names = (0..<members).map(ProcessCluster.name)
         var small: SmallFileSystem?
         do { small = try SmallFileSystem(at: "\(folder.path)/\(names[0])") } catch { report.mountFailure = "\(error)" }
         self.report = report
@@ -34,13 +34,13 @@ final class DurableCluster: SoakCluster {
         self.names = names
         self.small = small
         random = SeededRandom(seed: seed)
-        fleet = try Fleet(
-            Fleet.Setup(
-                members: members, pollers: pollers, tolerated: [FleetWorker.excluded], mixesCalls: true,
+        cluster = try ProcessCluster(
+            ProcessCluster.Setup(
+                members: members, pollers: pollers, tolerated: [WorkerProgram.excluded], mixesCalls: true,
                 dataFolder: folder))
     }
 
-    func start() throws { try fleet.restore() }
+    func start() throws { try cluster.restore() }
 
     func playRound() throws {
         try work()
@@ -52,20 +52,20 @@ final class DurableCluster: SoakCluster {
 
     var isSpent: Bool { round == Self.roundsMax }
 
-    func check() throws { report.add(try fleet.conclude()) }
+    func check() throws { report.add(try cluster.conclude()) }
 
     func finish() {
-        report[.exclusions] += fleet.unexpectedEnds
+        report[.exclusions] += cluster.unexpectedEnds
         if report.violation != nil {
             folder.isKept = true
             report.keptFolder = folder.path
             if small != nil { report.addEvidence(["The directory of \(names[0]) was in memory, and is not kept."]) }
         }
-        for member in fleet.members { member.process.kill() }
+        for member in cluster.members { member.process.kill() }
     }
 
     private func work() throws {
-        try fleet.wait(until: .now + .milliseconds(Int.random(in: 10...200, using: &random)))
+        try cluster.wait(until: .now + .milliseconds(Int.random(in: 10...200, using: &random)))
     }
 
     // MARK: - Faults
@@ -76,7 +76,7 @@ final class DurableCluster: SoakCluster {
         report[.partialKills] += 1
         // Without the wait, the new processes meet the others in the middle of a change of holders.
         if Bool.random(using: &random) { try work() }
-        try fleet.restore()
+        try cluster.restore()
     }
 
     private func restartAll(damaging: Bool, interrupting: Bool) throws {
@@ -85,22 +85,22 @@ final class DurableCluster: SoakCluster {
         try kill(names.count, "under load")
         if damaging { try damageOne() }
         if interrupting {
-            try fleet.startMissing()
-            try fleet.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
-            try fleet.wait(until: .now + .microseconds(Int.random(in: 0...60_000, using: &random)))
+            try cluster.startMissing()
+            try cluster.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
+            try cluster.wait(until: .now + .microseconds(Int.random(in: 0...60_000, using: &random)))
             try kill(.random(in: 1...names.count, using: &random), "during recovery")
             report[.recoveryKills] += 1
         }
-        try fleet.restore()
+        try cluster.restore()
         report[.restarts] += 1
     }
 
-    private func stopAll() { for member in fleet.members { member.process.stop() } }
+    private func stopAll() { for member in cluster.members { member.process.stop() } }
 
     private func kill(_ count: Int, _ moment: String) throws {
-        let victims = names.shuffled(using: &random).prefix(count).filter(fleet.isRunning)
+        let victims = names.shuffled(using: &random).prefix(count).filter(cluster.isRunning)
         report.tell("Killed \(moment): \(victims.joined(separator: ", ")).")
-        try fleet.kill(victims)
+        try cluster.kill(victims)
     }
 
     /// Damages one directory, unless a recovery may need it.
@@ -117,18 +117,18 @@ final class DurableCluster: SoakCluster {
 
     /// Fills the first member's disk. That member must end, because it is demoted or cannot write. The others must go on, and it must come back once there is room.
     private func fill(_ small: SmallFileSystem) throws {
-        try fleet.restore()
+        try cluster.restore()
         report.tell("The disk of \(names[0]) is filled.")
-        let process = fleet.dismiss(names[0], allowing: [.code(EX_IOERR), FleetWorker.excluded])
-        try fleet.wait(for: "The end of \(names[0]) on a full disk") { _ in
+        let process = cluster.dismiss(names[0], allowing: [.code(EX_IOERR), WorkerProgram.excluded])
+        try cluster.wait(for: "The end of \(names[0]) on a full disk") { _ in
             // Again and again, because the member frees room as it cuts its log.
             try small.fill()
             return process.status != nil
         }
-        try fleet.waitForEnds()
-        try fleet.settle()
+        try cluster.waitForEnds()
+        try cluster.settle()
         try small.makeRoom()
-        try fleet.restore()
+        try cluster.restore()
         report[.fullDisks] += 1
     }
 }

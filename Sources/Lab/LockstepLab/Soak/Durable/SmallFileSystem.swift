@@ -1,8 +1,8 @@
 import Foundation
 import LockstepConsole
 import LockstepCoreTesting
-import LockstepFleet
 import LockstepLog
+import LockstepProcessCluster
 
 /// A file system in memory that can be filled. It is mounted in the private namespace of a child process, and ends with that.
 struct SmallFileSystem {

@@ -1,6 +1,6 @@
 import LockstepCoreTesting
 
-/// Events that hit the members of a fleet at about the same time, drawn from a seed.
+/// Events that hit the members of a process cluster at about the same time, drawn from a seed.
 struct SoakWave: Equatable {
     /// The steps, in chronological order.
     let steps: [Step]
@@ -31,7 +31,7 @@ struct SoakWave: Equatable {
     /// The milliseconds of a stop that is long enough for the member to be replaced.
     private static let longestStop = 500...5000
 
-    /// Draws a wave for a fleet of `members` working members, whose size should stay near `wanted`.
+    /// Draws a wave for a process cluster of `members` working members, whose size should stay near `wanted`.
     ///
     /// - Parameter isOverTCP: True if the members act as on separate hosts. Their connections are cut too, and dead
     ///   members count for the majority, since the others cannot know that they are dead.

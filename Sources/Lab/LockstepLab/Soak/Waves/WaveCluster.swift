@@ -1,6 +1,6 @@
 import Glibc
 import LockstepCoreTesting
-import LockstepFleet
+import LockstepProcessCluster
 
 /// One cluster of the plain soak. Each round is a wave of kills, stops, leaves and joins.
 final class WaveCluster: SoakCluster {
@@ -9,58 +9,59 @@ final class WaveCluster: SoakCluster {
     ]
 
     private let report: SoakReport
-    private let setup: Fleet.Setup
-    private let fleet: Fleet
+    private let setup: ProcessCluster.Setup
+    private let cluster: ProcessCluster
     private var random: SeededRandom
     private let end: ContinuousClock.Instant
 
     /// The time after which the next cluster begins, so that a failed seed is quick to repeat.
     private static let lifetime = Duration.seconds(20)
 
-    init(_ setup: Fleet.Setup, seed: UInt64, reportingTo report: SoakReport) throws {
+    init(_ setup: ProcessCluster.Setup, seed: UInt64, reportingTo report: SoakReport) throws {
         self.report = report
         self.setup = setup
         random = SeededRandom(seed: seed)
-        fleet = try Fleet(setup)
+        cluster = try ProcessCluster(setup)
         end = .now + Self.lifetime
     }
 
-    func start() throws { try fleet.settle() }
+    func start() throws { try cluster.settle() }
 
     func playRound() throws {
         try play(
-            SoakWave(members: fleet.members.count, wanted: setup.members, isOverTCP: setup.isOverTCP, using: &random))
-        try fleet.waitForEnds()
-        try fleet.settle()
+            SoakWave(members: cluster.members.count, wanted: setup.members, isOverTCP: setup.isOverTCP, using: &random))
+        try cluster.waitForEnds()
+        try cluster.settle()
     }
 
     var isSpent: Bool { .now >= end }
 
-    func check() throws { report.add(try fleet.conclude()) }
+    func check() throws { report.add(try cluster.conclude()) }
 
-    func finish() { report[.falseSuspicions] += fleet.unexpectedEnds }
+    func finish() { report[.falseSuspicions] += cluster.unexpectedEnds }
 
     private func play(_ wave: SoakWave) throws {
-        let names = fleet.namesByRank
+        let names = cluster.namesByRank
         let start = ContinuousClock.now
         var stopped: [Int: ChildProcess] = [:]
         report.tell("With \(names.joined(separator: ", ")):")
         for step in wave.steps {
-            try fleet.wait(until: start + .milliseconds(step.start))
+            try cluster.wait(until: start + .milliseconds(step.start))
             report.tell("    after \(step.start) ms \(step.event.sentence(names))")
             // A member that was excluded meanwhile has exited by itself.
-            if let name = step.event.victim.map({ names[$0] }), !fleet.isRunning(name) { continue }
+            if let name = step.event.victim.map({ names[$0] }), !cluster.isRunning(name) { continue }
             switch step.event {
-            case .kill(let rank): fleet.dismiss(names[rank], allowing: [.signal(SIGKILL)]).kill()
+            case .kill(let rank): cluster.dismiss(names[rank], allowing: [.signal(SIGKILL)]).kill()
             // Others may think it dead before it has left.
-            case .leave(let rank): fleet.dismiss(names[rank], allowing: [.code(0), FleetWorker.excluded]).terminate()
-            case .join: try fleet.start()
+            case .leave(let rank):
+                cluster.dismiss(names[rank], allowing: [.code(0), WorkerProgram.excluded]).terminate()
+            case .join: try cluster.start()
             case .stop(let rank):
-                stopped[rank] = fleet.doubt(names[rank], allowing: FleetWorker.excluded)
+                stopped[rank] = cluster.doubt(names[rank], allowing: WorkerProgram.excluded)
                 stopped[rank]?.stop()
             case .resume(let rank): stopped[rank]?.resume()
             // Others may have gone on without it before it reaches them again.
-            case .cut(let rank): fleet.doubt(names[rank], allowing: FleetWorker.excluded).signal(SIGUSR2)
+            case .cut(let rank): cluster.doubt(names[rank], allowing: WorkerProgram.excluded).signal(SIGUSR2)
             }
             if let count = step.event.count { report[count] += 1 }
         }

@@ -1,0 +1,2 @@
+// Every file of this module uses the layer below it.
+@_exported import LockstepEncoding
