@@ -111,7 +111,7 @@ struct PerfHostTests {
         while true {
             let lines = try await CommandRun("status", "--cluster", cluster, "--json").lines
             let isThere = lines.contains {
-                $0.contains("\"node\":\"\(member)\",") && $0.contains("{\"group\":\"\(group)\",")
+                $0.contains("\"node\":\"\(member)\",") && $0.contains("\"name\":\"\(group)\",\"poller\":")
             }
             if isThere { return }
             try await Task.sleep(for: .milliseconds(50))
