@@ -22,11 +22,11 @@ package final class Ed25519Key: Sendable {
     package init(seed: [UInt8]) {
         precondition(seed.count == Self.byteCount, "An Ed25519 seed has \(Self.byteCount) bytes.")
         self.seed = seed
-        key = Libcrypto.require(
+        key = Libcrypto.ensure(
             EVP_PKEY_new_raw_private_key_ex(Libcrypto.context, Self.algorithm, nil, seed, seed.count), "derive a key")
         var publicKey = [UInt8](repeating: 0, count: Self.byteCount)
         var count = publicKey.count
-        Libcrypto.require(EVP_PKEY_get_raw_public_key(key, &publicKey, &count), "derive a public key")
+        Libcrypto.ensure(EVP_PKEY_get_raw_public_key(key, &publicKey, &count), "derive a public key")
         self.publicKey = publicKey
     }
 
@@ -34,25 +34,25 @@ package final class Ed25519Key: Sendable {
 
     /// Returns the signature of a message.
     package func sign(_ message: [UInt8]) -> [UInt8] {
-        let state = Libcrypto.require(EVP_MD_CTX_new(), "allocate a signature")
+        let state = Libcrypto.ensure(EVP_MD_CTX_new(), "allocate a signature")
         defer { EVP_MD_CTX_free(state) }
         var signature = [UInt8](repeating: 0, count: Self.signatureByteCount)
         var count = signature.count
-        Libcrypto.require(EVP_DigestSignInit_ex(state, nil, nil, Libcrypto.context, nil, key, nil), "begin a signature")
-        Libcrypto.require(EVP_DigestSign(state, &signature, &count, message, message.count), "sign")
+        Libcrypto.ensure(EVP_DigestSignInit_ex(state, nil, nil, Libcrypto.context, nil, key, nil), "begin a signature")
+        Libcrypto.ensure(EVP_DigestSign(state, &signature, &count, message, message.count), "sign")
         return signature
     }
 
     /// Returns true if the owner of `publicKey` has signed `message`. A malformed key or signature gives false.
     package static func isValid(_ signature: [UInt8], of message: [UInt8], publicKey: [UInt8]) -> Bool {
         guard publicKey.count == byteCount, signature.count == signatureByteCount else { return false }
-        let key = Libcrypto.require(
+        let key = Libcrypto.ensure(
             EVP_PKEY_new_raw_public_key_ex(Libcrypto.context, algorithm, nil, publicKey, publicKey.count),
             "allocate a public key")
         defer { EVP_PKEY_free(key) }
-        let state = Libcrypto.require(EVP_MD_CTX_new(), "allocate a verification")
+        let state = Libcrypto.ensure(EVP_MD_CTX_new(), "allocate a verification")
         defer { EVP_MD_CTX_free(state) }
-        Libcrypto.require(
+        Libcrypto.ensure(
             EVP_DigestVerifyInit_ex(state, nil, nil, Libcrypto.context, nil, key, nil), "begin a verification")
         guard EVP_DigestVerify(state, signature, signature.count, message, message.count) == 1 else {
             Libcrypto.takeError()

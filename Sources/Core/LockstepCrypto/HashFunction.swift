@@ -14,7 +14,7 @@ package struct HashFunction: Sendable {
 
     private init(named name: String) {
         self.name = name
-        algorithm = Libcrypto.require(EVP_MD_fetch(Libcrypto.context, name, nil), "load a hash function")
+        algorithm = Libcrypto.ensure(EVP_MD_fetch(Libcrypto.context, name, nil), "load a hash function")
         byteCount = Int(EVP_MD_get_size(algorithm))
     }
 
@@ -25,13 +25,13 @@ package struct HashFunction: Sendable {
 
     /// Returns the hash of a prefix and a body, as if they were joined. The body can be large, and is not copied.
     package func hash(_ prefix: [UInt8], followedBy body: UnsafeRawBufferPointer) -> [UInt8] {
-        let state = Libcrypto.require(EVP_MD_CTX_new(), "allocate a hash")
+        let state = Libcrypto.ensure(EVP_MD_CTX_new(), "allocate a hash")
         defer { EVP_MD_CTX_free(state) }
         var hash = [UInt8](repeating: 0, count: byteCount)
-        Libcrypto.require(EVP_DigestInit_ex2(state, algorithm, nil), "begin a hash")
-        Libcrypto.require(EVP_DigestUpdate(state, prefix, prefix.count), "hash")
-        Libcrypto.require(EVP_DigestUpdate(state, body.baseAddress, body.count), "hash")
-        Libcrypto.require(EVP_DigestFinal_ex(state, &hash, nil), "finish a hash")
+        Libcrypto.ensure(EVP_DigestInit_ex2(state, algorithm, nil), "begin a hash")
+        Libcrypto.ensure(EVP_DigestUpdate(state, prefix, prefix.count), "hash")
+        Libcrypto.ensure(EVP_DigestUpdate(state, body.baseAddress, body.count), "hash")
+        Libcrypto.ensure(EVP_DigestFinal_ex(state, &hash, nil), "finish a hash")
         return hash
     }
 
@@ -40,7 +40,7 @@ package struct HashFunction: Sendable {
         var code = [UInt8](repeating: 0, count: byteCount)
         let result = EVP_Q_mac(
             Libcrypto.context, "HMAC", nil, name, nil, key, key.count, message, message.count, &code, byteCount, nil)
-        _ = Libcrypto.require(result, "compute an HMAC")
+        _ = Libcrypto.ensure(result, "compute an HMAC")
         return code
     }
 

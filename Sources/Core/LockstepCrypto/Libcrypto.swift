@@ -8,8 +8,8 @@ package enum Libcrypto {
     /// The `OSSL_LIB_CTX`, which libcrypto lets all threads share.
     package nonisolated(unsafe) static let context: OpaquePointer = {
         // By default, libcrypto frees its state at exit, while the threads of a node may still use it.
-        require(OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil), "start")
-        return require(OSSL_LIB_CTX_new(), "create a context")
+        ensure(OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil), "start")
+        return ensure(OSSL_LIB_CTX_new(), "create a context")
     }()
 
     /// Returns the reason for this thread's last failure, and clears the thread's queue of errors.
@@ -23,12 +23,12 @@ package enum Libcrypto {
     }
 
     /// Asserts that a call has succeeded. Use it for calls that only a lack of memory can fail.
-    package static func require(_ result: Int32, _ action: StaticString) {
+    package static func ensure(_ result: Int32, _ action: StaticString) {
         precondition(result > 0, "libcrypto cannot \(action): \(takeError()).")
     }
 
     /// Asserts that a call has returned an object. Use it for calls that only a lack of memory can fail.
-    package static func require<Pointer>(_ pointer: Pointer?, _ action: StaticString) -> Pointer {
+    package static func ensure<Pointer>(_ pointer: Pointer?, _ action: StaticString) -> Pointer {
         guard let pointer else { preconditionFailure("libcrypto cannot \(action): \(takeError()).") }
         return pointer
     }

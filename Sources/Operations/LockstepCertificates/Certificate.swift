@@ -97,7 +97,7 @@ final class Certificate: Sendable {
 
     /// Creates a certificate, and signs it with the issuer's key.
     init(_ request: Request, signedBy issuerKey: PrivateKey) throws(CertificateProblem) {
-        pointer = Libcrypto.require(X509_new_ex(Libcrypto.context, nil), "allocate a certificate")
+        pointer = Libcrypto.ensure(X509_new_ex(Libcrypto.context, nil), "allocate a certificate")
         validFrom = request.valid.lowerBound
         validUntil = request.valid.upperBound
 
@@ -149,11 +149,11 @@ final class Certificate: Sendable {
 
     /// Adds the URIs one by one, because a comma in a URI would begin another name in the syntax of ``addExtension(_:_:issuer:)``.
     private func addAlternativeNames(_ uris: [String]) throws(CertificateProblem) {
-        let names = Libcrypto.require(GENERAL_NAMES_new(), "allocate a list of names")
+        let names = Libcrypto.ensure(GENERAL_NAMES_new(), "allocate a list of names")
         defer { GENERAL_NAMES_free(names) }
         for uri in uris {
-            let name = Libcrypto.require(a2i_GENERAL_NAME(nil, nil, nil, GEN_URI, uri, 0), "allocate a name")
-            Libcrypto.require(lockstep_general_name_append(names, name), "extend a list of names")
+            let name = Libcrypto.ensure(a2i_GENERAL_NAME(nil, nil, nil, GEN_URI, uri, 0), "allocate a name")
+            Libcrypto.ensure(lockstep_general_name_append(names, name), "extend a list of names")
         }
         try check(X509_add1_ext_i2d(pointer, NID_subject_alt_name, UnsafeMutableRawPointer(names), 0, 0))
     }

@@ -6,7 +6,7 @@ enum MemoryBIO {
     /// Calls `read` with a `BIO` that holds `text`, and returns the object that it has read; nil if the text has no such object.
     static func reading(_ text: String, _ read: (OpaquePointer) -> OpaquePointer?) -> OpaquePointer? {
         text.withCString { bytes in
-            let bio = Libcrypto.require(BIO_new_mem_buf(bytes, -1), "allocate a buffer")
+            let bio = Libcrypto.ensure(BIO_new_mem_buf(bytes, -1), "allocate a buffer")
             defer { BIO_free(bio) }
             let object = read(bio)
             // The caller's error names the file, and so says more than the parser's error.
@@ -17,11 +17,11 @@ enum MemoryBIO {
 
     /// Calls `write` with an empty `BIO`, and returns the text that it has written.
     static func writing(_ write: (OpaquePointer) -> Int32) -> String {
-        let bio = Libcrypto.require(BIO_new(BIO_s_mem()), "allocate a buffer")
+        let bio = Libcrypto.ensure(BIO_new(BIO_s_mem()), "allocate a buffer")
         defer { BIO_free(bio) }
-        Libcrypto.require(write(bio), "write PEM")
+        Libcrypto.ensure(write(bio), "write PEM")
         var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(bio))
-        Libcrypto.require(BIO_read(bio, &bytes, Int32(bytes.count)), "read a buffer")
+        Libcrypto.ensure(BIO_read(bio, &bytes, Int32(bytes.count)), "read a buffer")
         return String(decoding: bytes, as: UTF8.self)
     }
 

@@ -7,7 +7,7 @@ final class PrivateKey: Sendable {
     nonisolated(unsafe) let pointer: OpaquePointer
 
     /// Creates a random key on the curve P-256.
-    init() { pointer = Libcrypto.require(lockstep_generate_p256_key(Libcrypto.context), "generate a key") }
+    init() { pointer = Libcrypto.ensure(lockstep_generate_p256_key(Libcrypto.context), "generate a key") }
 
     /// Reads the first private key of a text; nil if the text has none, or if the key needs a passphrase.
     init?(pem: String) {

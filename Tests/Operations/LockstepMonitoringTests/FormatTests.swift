@@ -8,6 +8,7 @@ import Testing
 @testable import LockstepEncoding
 @testable import LockstepEngine
 @testable import LockstepMonitoring
+@testable import LockstepThreads
 
 @Replicated
 distributed actor Counter {

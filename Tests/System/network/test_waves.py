@@ -28,7 +28,7 @@ from network.waves import CLIENTS, MAJORITY, NODES, Plan
 pytestmark = pytest.mark.isolated
 
 PEER_PORT = 7400
-RECOVERY_SECONDS = 90
+RECOVERY_SECONDS = 40
 # The time between SIGTERM and SIGKILL, as under a supervisor.
 GRACE_SECONDS = 1
 # A connection to a host that has vanished gets no error, so a Redis client gives up after this time.

@@ -105,13 +105,13 @@ struct SoakCommand: ParsableCommand {
         let setup = ProcessCluster.Setup(
             members: members, pollers: pollers, tolerated: [WorkerProgram.excluded], sharesMore: coordination,
             mixesCalls: true, clients: Self.clients, isOverTCP: tcp, usesCanary: canary)
-        let report = SoakReport(members: members, counting: WaveCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: WaveCluster.counts, seed: seed, options: clusterOptions)
         try Soak(limit: limit, report: report).run { try WaveCluster(setup, seed: $0, reportingTo: report) }
         return report
     }
 
     private func soakDurable(from seed: UInt64) throws -> SoakReport {
-        let report = SoakReport(members: members, counting: DurableCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: DurableCluster.counts, seed: seed, options: clusterOptions)
         try Soak(limit: limit, report: report).run {
             try DurableCluster(seed: $0, members: members, pollers: pollers, reportingTo: report)
         }
@@ -123,7 +123,7 @@ struct SoakCommand: ParsableCommand {
             members: members, pollers: pollers, mixesCalls: true, clients: Self.clients, isOverTCP: tcp,
             dataFolder: durable ? try TemporaryFolder() : nil)
         setup.isStrict = true
-        let report = SoakReport(members: members, counting: RollingCluster.counts, seed: seed, options: fleetOptions)
+        let report = SoakReport(members: members, counting: RollingCluster.counts, seed: seed, options: clusterOptions)
         try Soak(limit: limit, report: report).run { _ in try RollingCluster(setup, reportingTo: report) }
         return report
     }
@@ -134,7 +134,7 @@ struct SoakCommand: ParsableCommand {
     }
 
     /// The options that shape a cluster, as they are written.
-    private var fleetOptions: [String] {
+    private var clusterOptions: [String] {
         var words = ["--members", "\(members)"]
         if pollers != 1 { words += ["--pollers", "\(pollers)"] }
         if coordination { words.append("--coordination") }
