@@ -31,7 +31,7 @@ let clientMessages: [ClientMessage] = [
     .request(5, .keep("bank", clientKey)),
     .request(5, .schema("bank")),
     .request(5, .outcome("bank", of: CallID(.client(clientKey, sequence: 9)))),
-    .request(5, .outcome("bank", of: CallID(view: 3, rank: 1, number: 9))),
+    .request(5, .outcome("bank", of: CallID(.member(MessageID(view: 3, rank: 1, sender: 1, number: 9))))),
     .request(6, .close("bank", clientKey)),
     .answer(7, ClientAnswer(version: 3, outcome: .result([1, 2, 3]))),
     .answer(8, ClientAnswer(version: 3, outcome: .failed(code: "methodThrew", message: "Overdrawn()"))),

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepControlPlane
+@testable import LockstepFixtures
 @testable import LockstepSimulation
 
 @Suite("The bounds of control messages")

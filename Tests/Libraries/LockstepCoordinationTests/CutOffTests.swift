@@ -66,9 +66,10 @@ struct CutOffTests {
             let group = coordinations[0].coordinator.group
             _ = try await coordinations[0].lock("x").acquire()
             let change = try #require(view(without: nodes[0].membership.view.members, areSilent: isSilent))
-            let holders = try await group.channel.onReplica { replica in
-                replica.note(change)
-                return (replica as? ActorReplica<Coordinator>)?.actor.inIsolation { $0.occupancy(at: "lock/x").holders }
+            let holders = try await group.channel.onReplica { state in
+                let replica = state as? ActorReplica<Coordinator>
+                replica?.note(change)
+                return replica?.actor.inIsolation { $0.occupancy(at: "lock/x").holders }
             }
             #expect(holders == (isSilent ? 1 : 0))
             try await nothingIsLeft(coordinations)

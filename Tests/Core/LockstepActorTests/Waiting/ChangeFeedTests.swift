@@ -2,6 +2,7 @@ import Testing
 
 @testable import Lockstep
 @testable import LockstepEngine
+@testable import LockstepFixtures
 
 @Suite("The change feed")
 struct ChangeFeedTests {

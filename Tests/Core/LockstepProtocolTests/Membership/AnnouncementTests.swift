@@ -5,6 +5,8 @@ import Testing
 /// Node 0 is the canary of five hosts, and something happens to it at each step of an update.
 @Suite("Canaries across hosts")
 struct AnnouncementTests {
+    private static let rules = ["clear", "echo"]
+
     private func scenarios(caller: Int, _ events: ClusterScenario.Event...) -> [ClusterScenario] {
         stride(from: 10_300, to: 10_420, by: 12).map { (time: Int64) in
             var scenario = ClusterScenario(
