@@ -13,19 +13,23 @@ permissions:
 
 jobs:
   test:
-    name: Tests, demo and a short soak
+    name: Tests (${{ matrix.command }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
     container:
       image: swift:6.3-bookworm
       # The tests of mounts need FUSE.
       options: --privileged
-    timeout-minutes: 45
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, scripts/check quick]
     steps:
       - uses: actions/checkout@v4
       # The runner owns the clone, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: ${{ matrix.command }}
 
   check:
     name: Slow checks (${{ matrix.checks }})
@@ -39,20 +43,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # All checks together take many hours. Most checks of one job share a build.
+        # The checks of one job share a build.
         checks:
-          - links folders assignments names interface documents samples upgrade fuzz models
-          - monitoring page namespaces mirror deployment soaks verbs
-          - python retrieval
-          - store
-          - slow mirror-store
-          - storage backup
-          - streams
-          - files everything
-          - shop swift-syntax
-          - package allocations
-    env:
-      LOCKSTEP_LEAN: 1
+          - links folders assignments names test interface tls documents verbs models fuzz swift-syntax package
+          - seeds measurements system samples upgrade monitoring page namespaces mirror deployment soaks
+          - backup files mirror-store store
+          - slow storage streams everything
+          - python retrieval allocations shop
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory '*'

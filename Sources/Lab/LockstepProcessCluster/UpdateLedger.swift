@@ -52,7 +52,7 @@ distributed actor UpdateLedger {
     /// Grows the state by `bytes`, and reserves room for its final size of `all` bytes.
     distributed func fill(_ bytes: Int, of all: Int) {
         ballast.reserveCapacity(all)
-        ballast.append(contentsOf: repeatElement(0x5A, count: bytes))
+        ballast += [UInt8](repeating: 0x5A, count: bytes)
     }
 
     /// Notes an update that travels in parts. The replicas' hashes show whether all have the same notes in the end.

@@ -135,7 +135,7 @@ public final class Coordination: Sendable {
     /// The coordinator's updates that end a hold or a wait, or empty a queue.
     private static let allowedAtMemoryLimit: Set = [
         "leave", "depart", "end", "quit", "count", "unattend", "forget", "take", "finish", "fail", "handBack",
-        "forgetResult", "discard", "declare", "reclaim", "resume", "release", "resumeDueItems",
+        "forgetResult", "discard", "declare", "reclaim", "release", "resumeDueItems",
     ]
     private static let turns: GroupID = "coordination.turns"
     private static let values: GroupID = "coordination.values"

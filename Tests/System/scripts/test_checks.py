@@ -57,7 +57,7 @@ def test_a_check_gets_its_options(scripts):
 
 
 def test_the_workflow_runs_each_slow_check_once():
-    names = re.findall(r'^    "([a-z-]+) +(?:yes|no)', (ROOT / "scripts/check").read_text(), re.M)
+    names = re.findall(r'^    "([a-z-]+) +(?:-|debug|release|samples) ', (ROOT / "scripts/check").read_text(), re.M)
     jobs = re.search(r"checks:\n((?: +- .*\n)+)", (ROOT / ".github/workflows/ci.yml").read_text())[1]
     assert sorted(re.findall(r"[a-z][a-z-]*", jobs)) == sorted(names)
 

@@ -3,6 +3,9 @@ import Glibc
 
 /// One end of a connection between two processes of this host; it never blocks.
 package struct LocalSocket: ControlSocket {
+    /// The padding for a buffer that receives a message. A debug build would append `repeatElement` byte by byte.
+    private static let zeros = [UInt8](repeating: 0, count: ControlLimit.messageBytesMax)
+
     let descriptor: Descriptor
 
     /// Sends a message. Returns 0, or a negated errno.
@@ -46,7 +49,7 @@ package struct LocalSocket: ControlSocket {
         return withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
             var count = UInt32(numbers.count)
             let room = min(size, ControlLimit.messageBytesMax)
-            if bytes.count < room { bytes += repeatElement(0, count: room - bytes.count) }
+            if bytes.count < room { bytes += Self.zeros[bytes.count..<room] }
             let length = lockstep_receive(descriptor.number, &bytes, room, numbers.baseAddress, &count)
             bytes.removeLast(bytes.count - max(length, 0))
             for number in numbers.prefix(Int(count)) { descriptors.append(Descriptor(owning: number)) }

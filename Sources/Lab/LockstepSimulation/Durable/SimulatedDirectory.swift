@@ -19,7 +19,7 @@ package final class SimulatedDirectory {
 
         func write(_ new: some Collection<UInt8>, at offset: Int) {
             guard case let end = offset + new.count, end > offset else { return }
-            bytes += repeatElement(0, count: max(0, end - bytes.count))
+            bytes += [UInt8](repeating: 0, count: max(0, end - bytes.count))
             bytes.replaceSubrange(offset..<end, with: new)
             dirty.formUnion(offset / blockBytes...(end - 1) / blockBytes)
             unreadable.subtract(dirty)
@@ -110,7 +110,7 @@ package final class SimulatedDirectory {
     func misdirect(in name: String, from source: Int, to target: Int) {
         guard let file = files[name] else { return }
         let block = file.bytes[file.range(of: source / Self.blockBytes)]
-        file.write(repeatElement(0, count: block.count), at: block.startIndex)
+        file.write([UInt8](repeating: 0, count: block.count), at: block.startIndex)
         file.write(block, at: target - target % Self.blockBytes)
         file.sync()
     }

@@ -39,7 +39,7 @@ extension Blocks {
             let block = self[Self.key(content, at: start)] ?? []
             let stored = block[piece.clamped(to: block.indices)]
             bytes += stored
-            bytes += repeatElement(0, count: piece.count - stored.count)
+            bytes += [UInt8](repeating: 0, count: piece.count - stored.count)
         }
         return bytes
     }
@@ -63,7 +63,7 @@ extension Blocks {
             var block: [UInt8] = []
             block.reserveCapacity(Swift.max(old.count, piece.upperBound))
             block += old.prefix(piece.lowerBound)
-            block += repeatElement(0, count: piece.lowerBound - block.count)
+            block += [UInt8](repeating: 0, count: piece.lowerBound - block.count)
             bytes.withUnsafeBytes { block += UnsafeRawBufferPointer(rebasing: $0[first..<first + piece.count]) }
             block += old.dropFirst(piece.upperBound)
             self[key] = block

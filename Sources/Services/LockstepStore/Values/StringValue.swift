@@ -93,7 +93,7 @@ enum StringValue {
         var pages = PagedString()
         switch self {
         case .flat(let former) where max(end, former.count) <= 4 * PagedString.pageBytes:
-            var result = former.bytes + repeatElement(0, count: max(0, end - former.count))
+            var result = former.bytes + [UInt8](repeating: 0, count: max(0, end - former.count))
             result.replaceSubrange(offset..<end, with: bytes.bytes)
             self = .flat(ByteString(result))
             return

@@ -91,7 +91,7 @@ struct EffectStateTests {
         let taken = effects.timers.take(place(0))
         let timer = try #require(taken)
         hashes.append(hash(effects))
-        let isRemoved = effects.outbox.remove(DoneEffect(place: place(3))) != nil
+        let isRemoved = effects.outbox.remove(DoneEffect(place: place(3), target: "1")) != nil
         #expect(isRemoved)
         hashes.append(hash(effects))
         #expect(Set(hashes).count == 4)
