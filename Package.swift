@@ -476,3 +476,9 @@ package.targets.removeAll { target in
     guard target.name.hasSuffix("Tests") else { return false }
     return wantedTests.isEmpty ? target.path?.hasPrefix("Tests/Release/") == true : !wantedTests.contains(target.name)
 }
+
+// The fixtures use the internals of the core, which makes them a test target too. A release build could not compile them.
+let needsFixtures = package.targets.flatMap(\.dependencies).contains {
+    if case .byNameItem("LockstepFixtures", _) = $0 { true } else { false }
+}
+package.targets.removeAll { $0.name == "LockstepFixtures" && !needsFixtures }
