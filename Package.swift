@@ -459,10 +459,7 @@ let package = Package(
             ["Lockstep", "LockstepByzantine", "LockstepShards", "LockstepSimulation", "LockstepTesting"]),
         .tests(
             "Release/LockstepPerfTests",
-            [
-                "Lockstep", "LockstepCertificates", "LockstepCommand", "LockstepPerf", "LockstepProcesses",
-                "LockstepTestSupport",
-            ]),
+            ["Lockstep", "LockstepCertificates", "LockstepProcesses", "LockstepTestSupport"]),
     ]
 )
 
