@@ -72,7 +72,7 @@ final class CoordinationClient: @unchecked Sendable {
                 }
             } catch {
                 world.trace.note(at: world.clock.now, "\(name) has no session: \(error)")
-                try? await workload.sleep(1_000)
+                guard await workload.pauseBeforeRetry() else { return }
             }
         }
     }

@@ -74,8 +74,9 @@ final class CoordinationParty: @unchecked Sendable {
     /// Restarts `read` whenever it has missed changes.
     private func readAgain(_ read: () async throws -> Void) async {
         while !hasEnded, !Task.isCancelled {
+            // Each error of a reader is a reason to read again.
             try? await read()
-            try? await workload.sleep(1_000)
+            guard await workload.pauseBeforeRetry() else { return }
         }
     }
 }

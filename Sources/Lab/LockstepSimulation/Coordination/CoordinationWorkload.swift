@@ -64,6 +64,11 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         try await Lockstep.sleep(for: .nanoseconds(ClusterWorld.stamp(Int64(duration))))
     }
 
+    /// Returns false if the task must end. After the end of a simulation no sleep waits, so a loop that continued would never end.
+    func pauseBeforeRetry() async -> Bool {
+        await sleepUnlessCancelled(for: .nanoseconds(ClusterWorld.stamp(1_000)))
+    }
+
     /// Runs a check, and reports any violation.
     func check(_ body: () throws -> Void) { world.check(body) }
 
