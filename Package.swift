@@ -15,7 +15,7 @@ import PackageDescription
 
 /// Returns the items of a variable whose value is a list with commas.
 ///
-/// `scripts/build` names its traits in `LOCKSTEP_TRAITS`, so that the samples get the same traits, and can reuse the built modules.
+/// `scripts/build` names its traits in `LOCKSTEP_SWIFT_TRAITS`, so that the samples get the same traits, and can reuse the built modules.
 func listInEnvironment(_ name: String) -> [String] {
     Context.environment[name, default: ""].split(separator: ",").map(String.init)
 }
@@ -31,9 +31,6 @@ let commonSwiftSettings: [SwiftSetting] =
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("MemberImportVisibility"),
     ] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
-
-/// Compiles a module in one piece and once, which makes a clean build faster.
-let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
 // MARK: - The macro's syntax library
 //
@@ -67,6 +64,9 @@ let macroDependencies: [Target.Dependency] =
         .product(name: "SwiftSyntaxMacros", package: "swift-syntax"),
         .product(name: "SwiftCompilerPlugin", package: "swift-syntax"),
     ]
+
+/// Compiles a module in one piece and once, which makes a clean build faster.
+let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
 /// The macro runs for milliseconds, nearly all of them in the library: to optimise it would only make users wait.
 let macroSwiftSettings: [SwiftSetting] =
@@ -178,7 +178,7 @@ let package = Package(
     traits: [
         .trait(name: "TLS", description: "TLS between hosts. It takes longer to build than all the rest."),
         .trait(name: "SwiftConfiguration", description: "A node's settings from any provider of swift-configuration."),
-        .default(enabledTraits: Set(listInEnvironment("LOCKSTEP_TRAITS"))),
+        .default(enabledTraits: Set(listInEnvironment("LOCKSTEP_SWIFT_TRAITS"))),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),

@@ -91,7 +91,7 @@ def size(option):
     """Returns a function that returns an option of the command line, or else a short size. `scripts/check --long` takes the long size."""
 
     def read(name, *, short, long):
-        return option(name, long if os.environ.get("LOCKSTEP_LONG") == "1" else short)
+        return option(name, long if os.environ.get("LOCKSTEP_TEST_LONG") == "1" else short)
 
     return read
 

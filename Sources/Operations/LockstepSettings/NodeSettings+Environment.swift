@@ -25,7 +25,7 @@ extension NodeSettings {
         if Setting.all.contains(where: { $0.variable == variable }) { return false }
         guard let words = variable.after("LOCKSTEP_")?.split(separator: "_") else { return true }
         let markers: Set<Substring> = [
-            "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "SERVE", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP",
+            "DOCS", "QUICK", "RECORD", "REPLAY", "SERVE", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP",
             "UDP",
         ]
         return !markers.isDisjoint(with: words) || words.last == "PORT" && text.contains("://")
