@@ -119,7 +119,7 @@ struct RecordHeader {
     }
 }
 
-/// The reason why a group cannot go on in this view.
+/// The reason why a group cannot continue in this view.
 package enum ProtocolError: Error, Hashable, CustomStringConvertible {
     /// A peer's memory holds a word that no correct peer writes.
     case corruptRecord(offset: Int, word: UInt64)

@@ -34,7 +34,7 @@ struct ClientProcessTests {
         await #expect(processExitsWith: .signal(SIGKILL)) { try await live(in: "client-stopped-\(getppid())") }
     }
 
-    /// Calls through the child until a third of the calls is through, does something to it, and goes on: every call is
+    /// Calls through the child until a third of the calls is through, disturbs the child, and continues: every call is
     /// answered, and has run once.
     private func callUntil(in cluster: String, _ strike: (Int32) -> Void) async throws {
         async let a = Node.join(configuration(cluster, "a"))

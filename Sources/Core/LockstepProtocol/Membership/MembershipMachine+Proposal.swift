@@ -58,7 +58,7 @@ extension MembershipMachine {
     }
 
     /// Returns the leavers that must stay because their group has a missing member and no survivor. The missing member
-    /// may go on delivering without a lease, since no view begins without a member of the group.
+    /// may continue to deliver without a lease, since no view begins without a member of the group.
     private func lastReplicas(
         in receivedAtWedge: [Peer: [ReceivedAtWedge]], of compatible: [MemberRecord], _ leavers: PeerSet
     ) -> PeerSet {

@@ -24,7 +24,7 @@ extension ClusterScenario {
         )
         scenario.drawLoad(&random)
         scenario.drawFaults(faults, &random)
-        // A group of few members needs running clocks, so that it does not go on after it was left out.
+        // A group of few members needs running clocks, so that it does not continue after it was left out.
         scenario.clocksStop = random.oneIn(4) && scenario.groupSizes == [.max]
         scenario.drawQueries(faults, &random)
         scenario.drawReaders(&random)

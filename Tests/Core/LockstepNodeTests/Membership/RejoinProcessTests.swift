@@ -4,7 +4,7 @@ import Testing
 
 @testable import LockstepFixtures
 
-/// A process that is stopped for so long that the others go on without it, and then goes on itself.
+/// A process that is stopped for so long that the other members exclude it, and that then resumes.
 @Suite("Excluded nodes", .onOwnThreads, .timeLimit(.minutes(2)))
 struct RejoinProcessTests {
     private typealias Parent = (nodes: [Node], ledgers: [Ledger.Handle])
