@@ -41,6 +41,6 @@ final class DemoRestarting {
         timeline.tell(
             "kill -9 \(processes): no process is left. \(cluster.answered.grouped) updates were answered so far.")
         let time = UInt64(try ContinuousClock().measure(cluster.restore) / .nanoseconds(1))
-        timeline.tell("\(cluster.processList) have read their disks, and go on after \(time.asNanoseconds).")
+        timeline.tell("\(cluster.processList) have read their disks, and continue after \(time.asNanoseconds).")
     }
 }

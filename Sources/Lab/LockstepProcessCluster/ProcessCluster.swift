@@ -18,9 +18,8 @@ package final class ProcessCluster {
     private var startedEver = 0
     private let setup: Setup
     package let name = "processes-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
-    /// The address at which members listen if they use TCP. All of 127.0.0.0/8 is this host, so a random address there
-    /// avoids other programs.
-    private let host = "127.\((1...3).map { _ in "\(UInt8.random(in: 1...254))" }.joined(separator: "."))"
+    /// The address at which members listen if they use TCP.
+    private let host = randomLoopbackHost()
     private static let firstPort = 7400
 
     /// The most callers that one member can have.

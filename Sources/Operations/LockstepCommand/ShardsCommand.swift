@@ -69,7 +69,7 @@ struct ShardsVerifyCommand: AsyncParsableCommand {
 /// `lockstep shards resize`: changes the number of shards.
 struct ShardsResizeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "resize", abstract: "Change the number of shards while calls go on.",
+        commandName: "resize", abstract: "Change the number of shards while calls continue.",
         discussion: "The resize goes on if this command is interrupted. Run the command again to wait for its end.")
 
     @OptionGroup var actor: ShardedActorOptions
@@ -88,10 +88,10 @@ struct ShardsResizeCommand: AsyncParsableCommand {
     }
 }
 
-/// `lockstep shards repair`: lets shards go on that disagree.
+/// `lockstep shards repair`: resumes shards that disagree.
 struct ShardsRepairCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "repair", abstract: "Let shards go on that have stopped because they disagree.",
+        commandName: "repair", abstract: "Resume shards that have stopped because they disagree.",
         discussion: """
             A slot that two shards have keeps the entries of one of them, and a slot that no shard has begins empty. An update of \
             several keys that was under way may have changed only some of them. Prefer backups of one moment, if you have them.

@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepCoreTesting
 import Testing
 
 /// Nodes of one cluster that come and go, all in this process.
@@ -81,7 +82,7 @@ extension ClusterFixture {
 extension NodeAddress {
     /// Returns unused addresses of this host, avoiding 127.0.0.1, whose ports outgoing connections take.
     static func free(_ count: Int) -> [NodeAddress] {
-        let host = "127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()
+        let host = randomLoopbackHost()
         return (0..<count).map { NodeAddress(host, port: 7400 + $0) }
     }
 }

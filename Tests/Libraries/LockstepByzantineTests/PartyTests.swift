@@ -26,7 +26,7 @@ private final class Parties {
     var committee: Committee
     private(set) var running: [String: (node: Node, party: Party<Ledger>)] = [:]
     private let folder: TemporaryFolder
-    private let host = "127.\((0..<3).map { _ in "\(Int.random(in: 1...254))" }.joined(separator: "."))"
+    private let host = randomLoopbackHost()
 
     private init() throws {
         keys = (0..<4).map { _ in PrivateKey() }

@@ -119,7 +119,7 @@ private struct RestartedNode {
     ) async throws -> Value {
         var configuration = NodeConfiguration(cluster: name, name: "a", expecting: 1, dataDirectory: "\(root)/a")
         if fabric != .sharedMemory {
-            let address = NodeAddress("127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined(), port: 7400)
+            let address = NodeAddress(randomLoopbackHost(), port: 7400)
             configuration.fabric = fabric
             configuration.seeds = [address]
             configuration.listen = address

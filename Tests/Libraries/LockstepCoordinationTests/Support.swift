@@ -12,8 +12,7 @@ func withCoordinations(
     of count: Int, _ options: Coordination.Options = Coordination.Options(), isOneHost: Bool = true,
     _ body: ([Coordination], [Node]) async throws -> Void
 ) async throws {
-    // Connections that go out take ports of 127.0.0.1.
-    let host = "127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()
+    let host = randomLoopbackHost()
     let addresses = (0..<count).map { NodeAddress(host, port: 7400 + $0) }
     let configure = { @Sendable (configuration: inout NodeConfiguration) in
         guard !isOneHost else { return }

@@ -23,8 +23,7 @@ distributed actor Nameplate {
 @Suite("The members command")
 struct MembersProcessTests {
     private let cluster = "members-\(UInt64.random(in: .min ... .max))"
-    /// On an address of this host that no other test has.
-    private let seed = NodeAddress("127.\(Int.random(in: 1...254)).\(Int.random(in: 1...254)).1", port: 7400)
+    private let seed = NodeAddress(randomLoopbackHost(), port: 7400)
 
     private func join(_ name: String) async throws -> Node {
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: 2)

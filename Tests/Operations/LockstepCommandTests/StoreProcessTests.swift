@@ -7,7 +7,7 @@ import Testing
 
 @Suite("lockstep store", .timeLimit(.minutes(3)))
 struct StoreProcessTests {
-    private let host = "127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()
+    private let host = randomLoopbackHost()
     private let port = Int.random(in: 10_000..<30_000)
 
     /// Starts three nodes, and returns the command with the IDs of the nodes' processes.

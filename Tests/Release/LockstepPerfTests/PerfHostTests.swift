@@ -97,8 +97,7 @@ struct PerfHostTests {
     private func start(
         _ arguments: [String], count: Int = 3, _ own: (Int) -> [String] = { _ in [] }
     ) throws -> [ChildProcess] {
-        // A loopback address of its own keeps the seed's port free.
-        let seed = "127\((0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()):7400"
+        let seed = "\(randomLoopbackHost()):7400"
         return try (0..<count).map { number in
             let place = ["--seed", seed, "--listen", number == 0 ? seed : "127.0.0.1:0", "--name", names[number]]
             return try CommandRun.start(

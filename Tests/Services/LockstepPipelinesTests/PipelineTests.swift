@@ -44,7 +44,7 @@ private func code(of call: () async throws -> some Any) async -> PipelineError.C
 }
 
 private func useTCP(_ configuration: inout NodeConfiguration) {
-    let address = NodeAddress("127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined(), port: 7400)
+    let address = NodeAddress(randomLoopbackHost(), port: 7400)
     configuration.fabric = .tcp(.plaintext)
     configuration.listen = address
     configuration.seeds = [address]

@@ -98,8 +98,7 @@ struct ByzantineCommand: AsyncParsableCommand {
     private func measureParties(_ clientKeys: [PrivateKey]) async throws -> (latency: UInt64, rate: UInt64) {
         let folder = try TemporaryFolder()
         let keys = (0..<4).map { _ in PrivateKey() }
-        // A loopback address of its own keeps the ports free.
-        let host = "127.\((0..<3).map { _ in "\(Int.random(in: 1...254))" }.joined(separator: "."))"
+        let host = randomLoopbackHost()
         let committee = Committee(
             "perf",
             parties: keys.enumerated().map {

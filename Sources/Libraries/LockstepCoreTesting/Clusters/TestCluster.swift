@@ -74,8 +74,7 @@ public final class TestCluster: Sendable {
 
     init(count: Int, isDurable: Bool, logger: Logger, configure: (inout NodeConfiguration) -> Void) throws {
         let folder = isDurable ? try TemporaryFolder() : nil
-        // A loopback address of its own gives the cluster fixed ports that no other test uses.
-        let host = "127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()
+        let host = randomLoopbackHost()
         var configurations = try NodeConfiguration.ofTestCluster(count: count)
         let addresses = configurations.indices.map { NodeAddress(host, port: 7400 + $0) }
         for (place, address) in addresses.enumerated() {

@@ -116,7 +116,7 @@ struct LogRecoverCommand: ParsableCommand {
                 """)
         }
         Terminal.writeLine(Self.danger)
-        if !acceptLoss { Terminal.writeLine("Nothing was changed. To go on, add --accept-loss.") }
+        if !acceptLoss { Terminal.writeLine("Nothing was changed. To continue, add --accept-loss.") }
         return acceptLoss ? waiting.map(\.name) : nil
     }
 

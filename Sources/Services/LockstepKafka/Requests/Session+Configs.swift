@@ -70,7 +70,7 @@ extension Session {
         guard let text = settings["min.insync.replicas"], Int(text).map({ $0 <= roster.quorum }) != true else { return }
         throw Refusal(
             .invalidConfig,
-            "min.insync.replicas is \"\(text)\", but writes go on with a majority of the replicas. Set 1 to \(roster.quorum)."
+            "min.insync.replicas is \"\(text)\", but writes succeed with a majority of the replicas. Set 1 to \(roster.quorum)."
         )
     }
 

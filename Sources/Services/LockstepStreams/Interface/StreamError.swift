@@ -110,7 +110,7 @@ public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvert
         case .fencedProducer:
             "The transaction was aborted by its timeout, a restore or a later producer. Begin it again."
         case .unknownProducer: "The transactional ID does not have this producer. Initialize the producer again."
-        case .invalidTransaction(let reason): "The transaction cannot go on, because \(reason). Abort it."
+        case .invalidTransaction(let reason): "The transaction cannot continue, because \(reason). Abort it."
         case .invalidTransactionTimeout: "The timeout of a transaction must be between a millisecond and 15 minutes."
         case .ambiguousName(let name):
             "The name \"\(name)\" is in use with another Unicode normalization. Spell it alike in all programs."

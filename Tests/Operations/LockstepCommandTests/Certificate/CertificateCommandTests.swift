@@ -11,9 +11,11 @@ import Testing
 
 @Suite("The certificate command")
 struct CertificateCommandTests {
-    private let folder = TemporaryFolder()
+    private let folder: TemporaryFolder
     private var authority: String { "\(folder.path)/authority" }
     private var nodes: String { "\(folder.path)/nodes" }
+
+    init() throws { folder = try TemporaryFolder() }
 
     @Test("The certificate command creates an authority and node credentials with private file modes")
     func makesAnAuthorityAndNodes() async throws {
@@ -30,7 +32,7 @@ struct CertificateCommandTests {
         let report = try CertificateReport(at: "\(nodes)/b/node.pem")
         #expect(report.nodes.map(\.uri) == ["lockstep://shop/b"])
         #expect(!report.isAuthority && report.validUntil - report.validFrom > 364 * CertificateTerm.secondsADay)
-        #expect(folder.text(of: "nodes/a/authority.pem") == folder.text(of: "authority/authority.pem"))
+        #expect(try folder.text(of: "nodes/a/authority.pem") == folder.text(of: "authority/authority.pem"))
     }
 
     @Test("A node's name may be longer than the 64 characters that X.509 suggests for a common name")
@@ -45,19 +47,19 @@ struct CertificateCommandTests {
     func overwritesNothing() async throws {
         _ = try await makeAuthority()
         _ = try await makeNodes()
-        let before = ["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text)
+        let before = try ["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text)
         for run in [try await makeAuthority(), try await makeNodes()] {
             #expect(run.status == .code(1) && run.text.contains("is there already"), "\(run.text)")
         }
-        #expect(["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text) == before)
+        #expect(try ["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text) == before)
     }
 
     @Test("Renewal replaces a node's certificate and keeps its key")
     func renewsACertificateAndKeepsItsKey() async throws {
         _ = try await makeAuthority()
         _ = try await makeNodes("--days", "1")
-        let key = folder.text(of: "nodes/a/node.key")
-        let certificate = folder.text(of: "nodes/a/node.pem")
+        let key = try folder.text(of: "nodes/a/node.key")
+        let certificate = try folder.text(of: "nodes/a/node.pem")
         let show = try await CommandRun("certificate", "show", "\(nodes)/a")
         #expect(
             show.status == .code(0)
@@ -65,7 +67,8 @@ struct CertificateCommandTests {
         #expect(show.text.contains("--renew") && show.text.contains("ok    \(nodes)/a/authority.pem"))
         let renewal = try await makeNodes("--renew", "--days", "60")
         #expect(renewal.status == .code(0), "\(renewal.text)")
-        #expect(folder.text(of: "nodes/a/node.key") == key && folder.text(of: "nodes/a/node.pem") != certificate)
+        #expect(try folder.text(of: "nodes/a/node.key") == key)
+        #expect(try folder.text(of: "nodes/a/node.pem") != certificate)
         let after = try await CommandRun("certificate", "show", "\(nodes)/a")
         #expect(after.text.contains("ok    \(nodes)/a/node.pem"), "\(after.text)")
     }
@@ -77,7 +80,7 @@ struct CertificateCommandTests {
         let bundle = try "Another authority\n" + String(contentsOfFile: path, encoding: .utf8)
         try bundle.write(toFile: path, atomically: true, encoding: .utf8)
         #expect(try await makeNodes("--renew").status == .code(0))
-        #expect(folder.text(of: "nodes/a/authority.pem") == bundle)
+        #expect(try folder.text(of: "nodes/a/authority.pem") == bundle)
     }
 
     @Test("The certificate command rejects a missing or foreign authority, a bad name and a bad term")
@@ -121,14 +124,12 @@ struct CertificateCommandTests {
 }
 
 /// A folder that goes with this.
-private final class TemporaryFolder: Sendable {
-    let path = FileManager.default.temporaryDirectory.appending(path: "lockstep-\(UUID().uuidString)").path
+extension TemporaryFolder {
+    fileprivate func text(of name: String) throws -> String {
+        try String(contentsOfFile: "\(path)/\(name)", encoding: .utf8)
+    }
 
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
-    func text(of name: String) -> String { (try? String(contentsOfFile: "\(path)/\(name)", encoding: .utf8)) ?? "" }
-
-    func mode(of name: String) -> mode_t {
+    fileprivate func mode(of name: String) -> mode_t {
         var status = stat()
         return stat("\(path)/\(name)", &status) == 0 ? status.st_mode & 0o777 : 0
     }

@@ -47,8 +47,7 @@ struct ReductionsCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let cluster = "reductions-\(getpid())"
-        // A loopback address of its own keeps the seed's port free.
-        let seed = tcp ? "127\((0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()):7400" : ""
+        let seed = tcp ? "\(randomLoopbackHost()):7400" : ""
         var started = 0
         func start() throws -> ChildProcess {
             defer { started += 1 }
