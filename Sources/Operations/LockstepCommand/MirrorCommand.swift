@@ -29,7 +29,8 @@ struct MirrorCommand: ParsableCommand {
         throws -> ClientConfiguration
     {
         var configuration = try ClientConfiguration.ofCommand(name, cluster: cluster) {
-            try Mirror.cluster(of: directory) ?? (mayBeLocal ? StatusAddress.all(inOne: nil).first?.cluster : nil)
+            try Manifest.find(in: directory)?.owner.cluster
+                ?? (mayBeLocal ? StatusAddress.all(inOne: nil).first?.cluster : nil)
         }
         // The setting LOCKSTEP_SEEDS may be meant for the nodes of the mirror's own region.
         configuration.seeds = []
@@ -107,7 +108,7 @@ struct MirrorCommand: ParsableCommand {
             try await endWell {
                 // A directory that has no cluster is refused below.
                 let configuration = try clientConfiguration(
-                    of: Mirror.cluster(of: directory) ?? "none", as: "mirror", in: directory)
+                    of: Manifest.find(in: directory)?.owner.cluster ?? "none", as: "mirror", in: directory)
                 let owner = try await Mirror(in: directory, configuration, logger: logger)
                     .promote(to: name, of: newCluster, acceptsLoss: acceptLoss) { Terminal.writeLine($0) }
                 Terminal.writeLine(

@@ -28,11 +28,6 @@ package struct Mirror: Sendable {
 
     private var isPromotionRequested: Bool { access(promotionRequestPath, F_OK) == 0 }
 
-    /// Returns the name of the cluster that a directory belongs to; nil if the directory is missing or empty.
-    ///
-    /// The result is nil for an unreadable directory too, which the mirror reports when it opens that directory.
-    package static func cluster(of path: String) -> String? { try? MirrorDirectory.owner(of: LocalDisk(path))?.cluster }
-
     /// Follows the cluster until the task is cancelled, or the mirror is promoted. It waits for the cluster for any time.
     ///
     /// - Parameters:

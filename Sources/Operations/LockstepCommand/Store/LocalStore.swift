@@ -36,13 +36,13 @@ struct LocalStore {
                 "\"\(command.directory)\" has the data of \(Self.nodeCount(in: command.directory)) nodes. Start them all."
             )
         }
-        guard StoreRunCommand.owner(of: command.directory) == nil else {
+        guard try Manifest.find(in: command.directory) == nil else {
             throw ProgramFailure(
                 "\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
         }
         self.command = command
         self.count = count
-        cluster = command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
+        cluster = try command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
     }
 
     static func name(ofNode index: Int) -> String { "node-\(index + 1)" }
@@ -72,7 +72,7 @@ struct LocalStore {
     private func prepareBesideRestoredNode() throws {
         let disks = (0..<count).map { LocalDisk(Self.directory(ofNode: $0, in: command.directory)) }
         // A damaged directory is not overwritten: `prepare` refuses a directory with files, and its node reports the damage.
-        let manifests = disks.map { try? LogStore.open($0, .read).manifest }
+        let manifests = try disks.map { try Manifest.find(in: $0.path) }
         guard let restored = manifests.compactMap(\.self).first(where: \.isRestored) else { return }
         for index in disks.indices where manifests[index] == nil {
             try LogStore.prepare(disks[index], for: Self.name(ofNode: index), awaiting: restored)

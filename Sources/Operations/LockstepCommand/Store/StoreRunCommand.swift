@@ -159,9 +159,7 @@ struct StoreRunCommand: AsyncParsableCommand {
         let local = (0..<64).map(LocalStore.name)
         // A folder that cannot be read is no restored directory.
         for name in (try? LocalDisk(directory).list()) ?? [] where !local.contains(name) {
-            guard (try? LogStore.open(LocalDisk("\(directory)/\(name)"), .read))?.manifest.isRestored == true else {
-                continue
-            }
+            guard try Manifest.find(in: "\(directory)/\(name)")?.isRestored == true else { continue }
             throw ProgramFailure(
                 "\"\(directory)/\(name)\" is the restored directory of one node. Give it to that node with --data, or restore for one machine with `--nodes node-1 node-2 node-3`."
             )
@@ -192,14 +190,9 @@ struct StoreRunCommand: AsyncParsableCommand {
 
     /// Returns the name of the cluster: that of the setting, or that of the first directory that has one, or a new name. The port in a
     /// new name keeps two stores of one machine apart.
-    func cluster(ofAny directories: [String]) -> String {
-        NodeSettings()["LOCKSTEP_CLUSTER"] ?? directories.lazy.compactMap(Self.owner).first?.cluster ?? "store-\(port)"
-    }
-
-    /// Returns the node to which a data directory belongs; nil if the directory is new.
-    static func owner(of directory: String) -> LogOwner? {
-        // The node opens the directory again when it joins, and then reports any damage.
-        (try? LogStore.open(LocalDisk(directory), .read))?.manifest.owner
+    func cluster(ofAny directories: [String]) throws -> String {
+        let manifests = try directories.compactMap(Manifest.find)
+        return NodeSettings()["LOCKSTEP_CLUSTER"] ?? manifests.first?.owner.cluster ?? "store-\(port)"
     }
 
     // MARK: - One node
@@ -309,8 +302,9 @@ struct StoreRunCommand: AsyncParsableCommand {
         if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") {
             settings.fallBack("LOCKSTEP_EXPECTING", to: "1")
         }
-        settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
-        settings.fallBack("LOCKSTEP_NAME", to: Self.owner(of: directory)?.node ?? LocalStore.name(ofNode: 0))
+        try settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
+        let owner = try Manifest.find(in: directory)?.owner
+        settings.fallBack("LOCKSTEP_NAME", to: owner?.node ?? LocalStore.name(ofNode: 0))
         // One command may take long, and an operator cannot split it.
         settings.fallBack("LOCKSTEP_STALL_TIMEOUT", to: "120s")
         settings.fallBack("LOCKSTEP_DATA_DIRECTORY", to: directory)
