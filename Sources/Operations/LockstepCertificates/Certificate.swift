@@ -11,7 +11,10 @@ final class Certificate: Sendable {
 
     /// Reads the first certificate of a text; nil if the text has none.
     init?(pem: String) {
-        guard let read = MemoryBIO.reading(pem, { PEM_read_bio_X509($0, nil, MemoryBIO.noPassphrase, nil) }) else {
+        // The certificate keeps the context of this object. After a failure, the variable is either still valid or nil.
+        var target: OpaquePointer? = Libcrypto.ensure(X509_new_ex(Libcrypto.context, nil), "allocate a certificate")
+        guard let read = MemoryBIO.reading(pem, { PEM_read_bio_X509($0, &target, MemoryBIO.noPassphrase, nil) }) else {
+            X509_free(target)
             return nil
         }
         guard let from = Self.seconds(X509_get0_notBefore(read)), let until = Self.seconds(X509_get0_notAfter(read))
@@ -53,6 +56,25 @@ final class Certificate: Sendable {
     func belongs(to key: PrivateKey) -> Bool {
         defer { Libcrypto.takeError() }
         return X509_check_private_key(pointer, key.pointer) == 1
+    }
+
+    /// True if the TLS library of a node can verify signatures of the certificate's key. libcrypto knows more kinds of keys.
+    var hasKeyForTLS: Bool {
+        defer { Libcrypto.takeError() }
+        guard let key = X509_get0_pubkey(pointer) else { return false }
+        if EVP_PKEY_is_a(key, "RSA") == 1 || EVP_PKEY_is_a(key, "ED25519") == 1 { return true }
+        guard Self.parameter("encoding", of: key) == "named_curve", let curve = Self.parameter("group", of: key) else {
+            return false
+        }
+        return ["prime256v1", "secp384r1", "secp521r1"].contains(curve)
+    }
+
+    /// Returns a short text parameter of a key, by its name in `man EVP_PKEY-EC`; nil if the key has no such parameter.
+    private static func parameter(_ name: String, of key: OpaquePointer) -> String? {
+        var bytes = [CChar](repeating: 0, count: 64)
+        var count = 0
+        guard EVP_PKEY_get_utf8_string_param(key, name, &bytes, bytes.count, &count) == 1 else { return nil }
+        return String(decoding: bytes.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
     private func subjectAttribute(_ nid: Int32) -> String? {
@@ -139,6 +161,9 @@ final class Certificate: Sendable {
 
     /// Adds an extension, whose value has the syntax of `man x509v3_config`.
     private func addExtension(_ nid: Int32, _ value: String, issuer: Certificate) throws(CertificateProblem) {
+        // libcrypto hashes a key identifier in the thread's default context, and not in the context of the certificate.
+        let previous = OSSL_LIB_CTX_set0_default(Libcrypto.context)
+        defer { OSSL_LIB_CTX_set0_default(previous) }
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer.pointer, pointer, nil, nil, 0)
         let made = X509V3_EXT_conf_nid(nil, &context, nid, value)

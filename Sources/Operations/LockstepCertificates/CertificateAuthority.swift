@@ -47,6 +47,13 @@ package struct CertificateAuthority: Sendable {
         guard certificate.belongs(to: key) else {
             throw CertificateProblem("\(keyFile.path) is not the key of \(certificateFile.path).")
         }
+        guard certificate.hasKeyForTLS else {
+            throw CertificateProblem(
+                """
+                \(certificateFile.path) has a kind of key that nodes cannot verify. Use an authority whose key is RSA, \
+                Ed25519, or on one of the named curves P-256, P-384 and P-521.
+                """)
+        }
     }
 
     /// Writes the certificate and the key, if there are none yet.

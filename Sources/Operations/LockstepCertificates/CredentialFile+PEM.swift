@@ -10,7 +10,7 @@ extension CredentialFile {
     /// Reads the first private key of the file.
     func readKey() throws(CertificateProblem) -> PrivateKey {
         guard let key = PrivateKey(pem: try read()) else {
-            throw CertificateProblem("\(path) is not a private key in PEM.")
+            throw CertificateProblem("\(path) is not a private key in PEM, or it has a passphrase.")
         }
         return key
     }

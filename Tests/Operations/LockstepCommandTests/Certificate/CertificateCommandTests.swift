@@ -112,6 +112,22 @@ struct CertificateCommandTests {
         #expect(Finding.certificate(at: path, now: now.validFrom - 1).grade == .bad)
     }
 
+    @Test("The commands work on a host whose openssl.cnf allows only algorithms that the host lacks")
+    func hostConfiguration() async throws {
+        let path = "\(folder.path)/openssl.cnf"
+        try "openssl_conf=start\n[start]\nalg_section=algorithms\n[algorithms]\ndefault_properties=fips=yes\n"
+            .write(toFile: path, atomically: false, encoding: .utf8)
+        let command = ["OPENSSL_CONF=\(path)", ExecutableFolder.path(of: "lockstep"), "certificate"]
+        for arguments in [
+            ["authority", "--cluster", "shop", "--out", authority],
+            ["node", "--cluster", "shop", "--name", "a", "--authority", authority, "--out", nodes],
+            ["show", "\(nodes)/a/node.pem"],
+        ] {
+            let run = try await ChildProcess("/usr/bin/env", command + arguments).finish(within: processTimeout)
+            #expect(run.status == .code(0), "\(run.lines)")
+        }
+    }
+
     private func makeAuthority() async throws -> CommandRun {
         try await CommandRun("certificate", "authority", "--cluster", "shop", "--out", authority)
     }
@@ -123,7 +139,6 @@ struct CertificateCommandTests {
     }
 }
 
-/// A folder that goes with this.
 extension TemporaryFolder {
     fileprivate func text(of name: String) throws -> String {
         try String(contentsOfFile: "\(path)/\(name)", encoding: .utf8)
