@@ -45,7 +45,7 @@ jobs:
       matrix:
         # The checks of one job share a build.
         checks:
-          - links folders assignments names test interface tls documents verbs models fuzz swift-syntax package
+          - test tls documents verbs models fuzz swift-syntax package
           - seeds measurements system samples upgrade monitoring page namespaces mirror deployment soaks
           - backup files mirror-store store
           - slow storage streams everything

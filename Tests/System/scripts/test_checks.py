@@ -40,8 +40,8 @@ def test_a_check_fails_without_its_tools(scripts, name):
 
 @pytest.mark.parametrize("code", [0, 1, 77])
 def test_only_the_exit_code_zero_passes(scripts, code):
-    (scripts / "checks/links").write_text(f"#!/bin/sh\nexit {code}\n")
-    assert (check(scripts, "links").returncode == 0) == (code == 0)
+    (scripts / "checks/package").write_text(f"#!/bin/sh\nexit {code}\n")
+    assert (check(scripts, "package").returncode == 0) == (code == 0)
 
 
 def test_every_check_is_in_the_list(scripts):
@@ -52,8 +52,8 @@ def test_every_check_is_in_the_list(scripts):
 
 
 def test_a_check_gets_its_options(scripts):
-    (scripts / "checks/links").write_text('#!/bin/sh\necho "$# $*"\n')
-    assert check(scripts, "links", "--seconds", "two words").stdout == "2 --seconds two words\n"
+    (scripts / "checks/package").write_text('#!/bin/sh\necho "$# $*"\n')
+    assert check(scripts, "package", "--seconds", "two words").stdout == "2 --seconds two words\n"
 
 
 def test_the_workflow_runs_each_slow_check_once():

@@ -87,7 +87,7 @@ struct ErrorPage {
             the bound and the next step. A ‹placeholder› stands for a value, or for another message of this page.
             The store's replies follow Redis, and are not listed here.
 
-            `LOCKSTEP_RECORD=1 swift test --filter ErrorPageTests` writes this page from the source.
+            `LOCKSTEP_RECORD=1 scripts/test --filter ErrorPageTests` writes this page from the source.
 
             """
         return messages.sorted { $0.key < $1.key }.reduce(introduction) { page, section in
