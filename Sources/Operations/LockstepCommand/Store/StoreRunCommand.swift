@@ -302,8 +302,9 @@ struct StoreRunCommand: AsyncParsableCommand {
         if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") {
             settings.fallBack("LOCKSTEP_EXPECTING", to: "1")
         }
-        try settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
+        let cluster = try cluster(ofAny: [directory])
         let owner = try Manifest.find(in: directory)?.owner
+        settings.fallBack("LOCKSTEP_CLUSTER", to: cluster)
         settings.fallBack("LOCKSTEP_NAME", to: owner?.node ?? LocalStore.name(ofNode: 0))
         // One command may take long, and an operator cannot split it.
         settings.fallBack("LOCKSTEP_STALL_TIMEOUT", to: "120s")

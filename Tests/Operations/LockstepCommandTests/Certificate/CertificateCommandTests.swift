@@ -117,7 +117,7 @@ struct CertificateCommandTests {
         let path = "\(folder.path)/openssl.cnf"
         try "openssl_conf=start\n[start]\nalg_section=algorithms\n[algorithms]\ndefault_properties=fips=yes\n"
             .write(toFile: path, atomically: false, encoding: .utf8)
-        let command = ["OPENSSL_CONF=\(path)", ExecutableFolder.path(of: "lockstep"), "certificate"]
+        let command = try ["OPENSSL_CONF=\(path)", ExecutableFolder.path(of: "lockstep"), "certificate"]
         for arguments in [
             ["authority", "--cluster", "shop", "--out", authority],
             ["node", "--cluster", "shop", "--name", "a", "--authority", authority, "--out", nodes],
