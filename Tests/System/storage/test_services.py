@@ -19,7 +19,8 @@ from storage.disk_store import CONTAINER, EACH, MB, DiskStore, file_bytes, noise
 
 
 def test_gigabytes_outlive_kills_a_lost_disk_and_a_restore_in_little_memory(size):
-    share = size("keys", short=17_000, long=170_000) // EACH
+    # The first tenth must be large beside a log segment of 8 MiB, because a node fills each new segment with zeros.
+    share = size("keys", short=50_000, long=170_000) // EACH
     with DiskStore() as store:
         for megabytes in [range(share // 10), range(share // 10, share)]:
             for write in [store.write_records, store.write_files, store.write_keys]:
