@@ -42,7 +42,8 @@ struct LocalStore {
         }
         self.command = command
         self.count = count
-        cluster = try command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
+        let directories = (0..<count).map { Self.directory(ofNode: $0, in: command.directory) }
+        cluster = try command.cluster(of: directories.compactMap(Manifest.find).first?.owner)
     }
 
     static func name(ofNode index: Int) -> String { "node-\(index + 1)" }

@@ -188,11 +188,10 @@ struct StoreRunCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the name of the cluster: that of the setting, or that of the first directory that has one, or a new name. The port in a
+    /// Returns the name of the cluster: that of the setting, or that of a data directory's owner, or a new name. The port in a
     /// new name keeps two stores of one machine apart.
-    func cluster(ofAny directories: [String]) throws -> String {
-        let manifests = try directories.compactMap(Manifest.find)
-        return NodeSettings()["LOCKSTEP_CLUSTER"] ?? manifests.first?.owner.cluster ?? "store-\(port)"
+    func cluster(of owner: LogOwner?) -> String {
+        NodeSettings()["LOCKSTEP_CLUSTER"] ?? owner?.cluster ?? "store-\(port)"
     }
 
     // MARK: - One node
@@ -302,9 +301,8 @@ struct StoreRunCommand: AsyncParsableCommand {
         if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") {
             settings.fallBack("LOCKSTEP_EXPECTING", to: "1")
         }
-        let cluster = try cluster(ofAny: [directory])
         let owner = try Manifest.find(in: directory)?.owner
-        settings.fallBack("LOCKSTEP_CLUSTER", to: cluster)
+        settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(of: owner))
         settings.fallBack("LOCKSTEP_NAME", to: owner?.node ?? LocalStore.name(ofNode: 0))
         // One command may take long, and an operator cannot split it.
         settings.fallBack("LOCKSTEP_STALL_TIMEOUT", to: "120s")
