@@ -103,7 +103,7 @@ package func joinCluster(_ settings: UnsafePointer<UnsafePointer<CChar>?>?) -> U
             let node = try await Node.join(configuration)
             do {
                 let view = await node.views.first { _ in true }
-                _ = try await (node.coordination(.init(on: node)), node.collectives(), node.hostPipelines())
+                _ = try await (node.coordination(), node.collectives(), node.hostPipelines())
                 return Outcome(opened: node, number: view?.number ?? 0)
             } catch {
                 await node.leave()

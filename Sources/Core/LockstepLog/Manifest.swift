@@ -1,7 +1,7 @@
 /// The table of contents of a data directory. Only the batches after ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files, and of the state and the logs of Lockstep's own actors. No other format is opened.
-    package static let format: UInt64 = 7
+    package static let format: UInt64 = 8
 
     package var owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
@@ -24,6 +24,8 @@ package struct Manifest: Sendable, Codable {
     package var lastDeletionTime: Int64?
     /// The revoked credentials and the removed nodes; nil before the first of them.
     package var denials: Denials?
+    /// The encoded voters of the node's cluster; nil in a cluster of one host, and before the node's first view.
+    package var voters: [UInt8]?
     /// The bytes that `LockstepMirror` keeps in the directory of a node, a mirror or a witness.
     package var mirroring: [UInt8]?
     /// True if the mirror of this directory's cluster was promoted, so that the node must not start again.

@@ -120,12 +120,21 @@ package struct Rules: OptionSet, Sendable {
 
     /// Found a cluster only after two periods without a call of another.
     package static let listen = Rules(rawValue: 1 << 44)
-    /// Leave a view without a majority when a majority of the seeds could found a new cluster.
+    /// Leave a view without a majority when a majority of the voters could found a new cluster.
     package static let giveWay = Rules(rawValue: 1 << 45)
-    /// Leave a cluster that another has superseded.
-    package static let merge = Rules(rawValue: 1 << 46)
+    /// Count every majority over the cluster's voters, and not over the members of the last view.
+    package static let voters = Rules(rawValue: 1 << 46)
+    /// Confirm the holds of members during a view change.
+    package static let confirm = Rules(rawValue: 1 << 47)
+    /// Establish other voters only after a majority has recorded them.
+    package static let record = Rules(rawValue: 1 << 48)
+    /// Give the state of a group in memory to the next cluster.
+    package static let survivor = Rules(rawValue: 1 << 49)
+    /// Grant no hold of coordination in memory before the holds of earlier clusters have ended.
+    package static let waitOut = Rules(rawValue: 1 << 54)
 
-    package static let founding: Rules = [.listen, .giveWay, .merge]
+    package static let founding: Rules = [.listen, .giveWay]
+    package static let oneQuorum: Rules = [.voters, .confirm, .record, .survivor, .waitOut]
 
     /// When members disagree on which of them is silent, wait, and let the member with the best links choose the survivors.
     package static let arbiter = Rules(rawValue: 1 << 56)
@@ -142,13 +151,15 @@ package struct Rules: OptionSet, Sendable {
 
     package static let slowMembers: Rules = [.arbiter, .demotion, .demotionGuard, .quarantine, .probation, .pardon]
 
-    package static let all = multicast.union(membership).union(durability).union(founding).union(slowMembers)
+    package static let all = multicast.union(membership).union(durability).union(founding).union(oneQuorum)
+        .union(slowMembers)
 
     /// Each rule by the name that the command line uses.
     package static let named: [(name: String, rule: Rules)] = [
         ("order", .order), ("null", .null), ("stability", .stability), ("ring-reuse", .ringReuse),
         ("push-order", .pushOrder), ("claim-order", .claimOrder), ("view-tag", .viewTag), ("wake", .wake),
-        ("end-marker", .endMarker), ("listen", .listen), ("give-way", .giveWay), ("merge", .merge),
+        ("end-marker", .endMarker), ("listen", .listen), ("give-way", .giveWay), ("voters", .voters),
+        ("confirm", .confirm), ("record", .record), ("survivor", .survivor), ("wait-out", .waitOut),
         ("hearing", .hearing), ("majority", .majority), ("wedge", .wedge), ("promise", .promise), ("adopt", .adopt),
         ("trim", .trim), ("same-ballot", .sameBallot), ("drop", .drop), ("slots", .slots),
         ("transfer", .transfer), ("stop", .stop), ("quorum", .quorum), ("channel", .channel),

@@ -47,6 +47,20 @@ package final class BlockingThread: Sendable {
         _ = try BlockingThread(name: name, run: body)
     }
 
+    /// Calls `step` on a thread of its own, and again after each pause that it returns, until it returns nil. Unlike a task, the
+    /// thread cannot be delayed by other code of the process.
+    package static func repeating(named name: String, _ step: @escaping @Sendable () -> Duration?) throws(ThreadError) {
+        // The sleep of a simulated thread has no deadline.
+        guard simulatedEnvironment == nil else {
+            Task { while let pause = step() { try await sleep(for: pause) } }
+            return
+        }
+        _ = try BlockingThread(name: name) {
+            let sleeper = Sleeper()
+            while let pause = step() { sleeper.sleep(since: sleeper.wakes, until: pause.deadline) }
+        }
+    }
+
     /// Blocks the calling thread until another one reports the end of some work, and throws its error.
     package static func wait(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws {
         try begin(work)()

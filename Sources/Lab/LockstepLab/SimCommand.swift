@@ -24,6 +24,7 @@ struct SimCommand: AsyncParsableCommand {
             With --shards an actor is called by key, resized and rebalanced; its calls must be strictly serializable.
             With --collectives a team exchanges large inputs; each result must be right for its contributors, and the same for all.
             With --recovery the nodes find each other through seeds, and any majority must come back by itself.
+            With --quorum faults aim at the holder of a lock, and there must never be two holders or two clusters.
             With --lasting a disk, a link or a process stays slow, and the other members must regain their speed.
             With --byzantine four or more parties agree on requests while some of them lie.
 
@@ -76,6 +77,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
     var recovery = false
 
+    @Flag(help: "Simulate the founding, the membership and coordination together, under faults that aim at a lock.")
+    var quorum = false
+
     @Flag(help: "Simulate faults that last: slow disks, lossy links, dead channels and throttled processes.")
     var lasting = false
 
@@ -102,10 +106,10 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable, shards, collectives, recovery, lasting, byzantine].count(where: \.self) <= 1
-        else {
+        let subjects = [raw, coordination, durable, shards, collectives, recovery, quorum, lasting, byzantine]
+        guard subjects.count(where: \.self) <= 1 else {
             throw ValidationError(
-                "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery, --lasting and --byzantine."
+                "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery, --quorum, --lasting and --byzantine."
             )
         }
         guard durable || !drift else { throw ValidationError("--drift needs --durable.") }
@@ -125,6 +129,7 @@ struct SimCommand: AsyncParsableCommand {
         case raw(Rules, ClusterFaults)
         case durable(Rules, ClusterFaults)
         case recovery(Rules, ClusterFaults)
+        case quorum(Rules)
         case lasting(Rules)
         case coordination(CoordinationBug?, ClusterFaults)
         case shards(ShardBug?, ClusterFaults)
@@ -141,11 +146,10 @@ struct SimCommand: AsyncParsableCommand {
         guard !byzantine else { return .byzantine(try injectedBug(of: "Byzantine agreement")) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
-        if lasting || !Rules.slowMembers.isSubset(of: rules) {
-            guard faults == nil else {
-                throw ValidationError("The seed chooses the fault that lasts. Leave out --faults.")
-            }
-            return .lasting(rules)
+        let isOfQuorum = quorum || !Rules.oneQuorum.isSubset(of: rules)
+        if isOfQuorum || lasting || !Rules.slowMembers.isSubset(of: rules) {
+            guard faults == nil else { throw ValidationError("The seed chooses these faults. Leave out --faults.") }
+            return isOfQuorum ? .quorum(rules) : .lasting(rules)
         }
         if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
         if durable || !Rules.durability.isSubset(of: rules) { return .durable(rules, try clusterFaults() ?? .all) }
@@ -213,6 +217,10 @@ struct SimCommand: AsyncParsableCommand {
             let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
             trace = result.trace
             violation = result.violation
+        case .quorum(let rules):
+            let result = QuorumSimulation(seed: seed, rules: rules, isTraced: true).run()
+            trace = result.trace
+            violation = result.violation
         case .lasting(let rules):
             let result = LastingSimulation(seed: seed, rules: rules, isTraced: true).run()
             trace = result.trace
@@ -254,6 +262,7 @@ struct SimCommand: AsyncParsableCommand {
             case .shards(let bug, let faults): SimulationCampaign(seeds: range, shardsWith: faults, injectedBug: bug)
             case .collectives(let bug, let faults):
                 SimulationCampaign(seeds: range, collectivesWith: faults, injectedBug: bug)
+            case .quorum(let rules): SimulationCampaign(quorumSeeds: range, rules: rules)
             case .lasting(let rules): SimulationCampaign(lastingSeeds: range, rules: rules)
             case .byzantine(let bug): SimulationCampaign(byzantineSeeds: range, injectedBug: bug)
             }
@@ -296,6 +305,7 @@ struct SimCommand: AsyncParsableCommand {
         let flags = [
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
             "collectives": collectives, "byzantine": byzantine, "drift": drift, "lasting": lasting,
+            "quorum": quorum,
         ]
         let given = flags.filter(\.value).keys.sorted().map { " --\($0)" }.joined()
         return "lockstep-lab sim --replay \(seed)\(given)"

@@ -20,17 +20,15 @@ public final class Coordination: Sendable {
         /// The locks of a member that has left or died are free at once. Before a node leaves, it cancels the tasks that run with its
         /// locks, and waits for their end for at most four fifths of this time.
         ///
-        /// Nil stands for five times `NodeConfiguration.failureTimeout`. It should not be less than twice that, since a
-        /// member cannot tell a view change from being cut off until the change is over. Each member keeps its holds for its
-        /// own value, so a release may change the value one member at a time.
+        /// Nil stands for five times `NodeConfiguration.failureTimeout`, and the time must be at least one `failureTimeout`. Each
+        /// member keeps its holds for its own value, so a release may change the value one member at a time.
         public var grace: Duration?
         /// The options of this node for the two groups behind all that is shared. With `.dedicatedThread`, heavy use does not hold up
         /// the node's other groups. `usesCanary` and `allowedAtMemoryLimit` are refused, because these groups run no code of yours.
         ///
-        /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
-        /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and
-        /// each item that they worked on has one more failed attempt. After a restore or `lockstep log recover --accept-loss`,
-        /// the growth of tokens relies on clocks: see ``FencingToken``.
+        /// Coordination is durable if the node has a data directory, unless `durability` is set here. Maps, registers, counters,
+        /// latches and queues then outlive a restart of all nodes, and fencing tokens keep growing. The previous members count as
+        /// silent: ``grace`` after the recovery their locks are free, and each item that they worked on has one more failed attempt.
         public var group = {
             var options = GroupOptions()
             // A reader that falls further behind must ask for the state of each of its requests.
@@ -42,15 +40,14 @@ public final class Coordination: Sendable {
         /// The other members replace replicas that leave. Until then their calls throw `notReplica`: a program on such
         /// a member uses ``Lockstep/Client/coordination(through:)``.
         public var replicas: Int?
+        /// The longest `sessionTimeout` that a client may have, if coordination is in memory and the voters are on several hosts.
+        ///
+        /// Such a cluster cannot know the holds of an earlier cluster. So it grants its first lock only this long after it has
+        /// begun, or after ``grace`` if that is longer. Set it to zero if no client uses coordination.
+        public var sessionLimit = Duration.seconds(30)
 
         /// Creates options that suit most clusters.
         public init() {}
-
-        /// Creates the options of a member without a Swift program. They are durable if possible, because a holder that is cut off
-        /// cannot notice that a restart of all nodes has freed its lock.
-        package init(on node: Node) {
-            if node.configuration.dataDirectory != nil { group.durability = .everyMember }
-        }
     }
 
     /// The time between two attempts of a call that has failed for a passing reason. It keeps an outage from spinning a task.
@@ -64,30 +61,36 @@ public final class Coordination: Sendable {
     let consistency: Consistency
     /// The time out of touch after which this process holds nothing, even without word from the cluster.
     private let forgottenAfter: Duration?
-    /// The ``Options/grace`` of a member; nil in a client, whose holds end with its session.
-    private let grace: Duration?
-    /// The incarnation of this node that has declared its grace to the coordinator.
-    private let declaredBy = Mutex<UInt64?>(nil)
+    /// Nil in a client, whose holds end with its session.
+    private let declaration: Declaration?
 
     private init(
-        _ coordinator: Coordinator.Handle, _ store: Store.Handle, holdTimeout: Duration,
-        on executor: (any TaskExecutor)?,
-        _ consistency: Consistency, grace: Duration? = nil, forgottenAfter: Duration? = nil
+        _ coordinator: Coordinator.Handle, _ store: Store.Handle, in cluster: String?, holdTimeout: Duration,
+        on executor: (any TaskExecutor)?, _ consistency: Consistency, declaration: Declaration? = nil,
+        forgottenAfter: Duration? = nil
     ) {
-        self.grace = grace
+        self.declaration = declaration
         self.coordinator = coordinator
         self.store = store
         self.consistency = consistency
         self.forgottenAfter = forgottenAfter
-        let scopes = Scopes(holdTimeout: holdTimeout) { coordinator.group.timeSinceLeaseExpired }
+        let scopes = Scopes(in: cluster, holdTimeout: holdTimeout) { coordinator.group.timeSinceHoldsConfirmed }
         self.scopes = scopes
         requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.noteExclusion() }
+        coordinator.group.register(scopes)
+        scopes.afterEachIncarnation { [weak declaration] in declaration?.openGates(after: coordinator.group.incarnation) }
+        declaration?.openGates()
     }
 
     convenience init(_ node: Node, _ options: Options) async throws {
-        let grace = options.grace?.clamped ?? node.configuration.failureTimeout * 5
-        guard grace >= .milliseconds(10) else {
-            throw LockstepError(.invalid, "`grace` is \(grace); it must be 10 milliseconds or more.")
+        let configuration = node.configuration
+        let grace = options.grace?.clamped ?? configuration.failureTimeout * 5
+        guard grace >= configuration.failureTimeout else {
+            throw LockstepError(
+                .invalid, "`grace` is \(grace); it must be at least `failureTimeout`, which is \(configuration.failureTimeout).")
+        }
+        guard options.sessionLimit >= .zero else {
+            throw LockstepError(.invalid, "`sessionLimit` is \(options.sessionLimit); it must not be negative.")
         }
         guard !options.group.usesCanary, options.group.allowedAtMemoryLimit.isEmpty else {
             throw LockstepError(
@@ -96,40 +99,69 @@ public final class Coordination: Sendable {
             )
         }
         var group = options.group
+        if group.chosenDurability == nil, configuration.dataDirectory != nil { group.durability = .everyMember }
         // A member that lost its replica could not give back its locks.
         group.needsReplica = true
         let placement = options.replicas.map { ReplicaPlacement.replicas($0, atLeast: 1) } ?? .everyone
-        try await self.init(on: node, grace: grace, holdTimeout: grace * 4 / 5, placement: placement, group)
+        try await self.init(
+            on: node, in: configuration.cluster, grace: grace, holdTimeout: grace * 4 / 5,
+            earlierHolds: EarlierHolds(on: node, grace: grace, sessionLimit: options.sessionLimit.clamped),
+            placement: placement, group)
     }
 
     /// - Parameters:
+    ///   - cluster: The cluster's name; nil in a simulation.
     ///   - grace: See ``Options/grace``.
     ///   - holdTimeout: The time out of touch after which this process gives up its holds.
     package convenience init(
-        on host: some GroupHost, grace: Duration, holdTimeout: Duration, placement: ReplicaPlacement = .everyone,
-        _ options: GroupOptions
+        on host: some GroupHost, in cluster: String?, grace: Duration, holdTimeout: Duration,
+        earlierHolds: EarlierHolds, placement: ReplicaPlacement = .everyone, _ options: GroupOptions
     ) async throws {
         var options = options
+        let isDurable = options.durability != .inMemory
         // Values travel as bytes, which all programs decode alike.
         options.assumesEqualBuilds = true
         options.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
         let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
-            Coordinator(actorSystem: $0)
+            Coordinator(actorSystem: $0, isDurable: isDurable)
         }
         options.allowedAtMemoryLimit = ["remove"]
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
+        let declaration = Declaration(coordinator, grace: grace, earlierHolds: isDurable ? nil : earlierHolds)
         // The local replica has executed every published change, and running on its thread saves a wake-up.
-        self.init(coordinator, store, holdTimeout: holdTimeout, on: host.executor, .local, grace: grace)
+        self.init(
+            coordinator, store, in: cluster, holdTimeout: holdTimeout, on: host.executor, .local,
+            declaration: declaration)
     }
 
-    convenience init(_ client: Client, _ policy: MemberPolicy) async throws {
+    package convenience init(_ client: Client, _ policy: MemberPolicy, in cluster: String?) async throws {
         let coordinator = try await client.group(Coordinator.self, Self.turns, through: policy)
         let store = try await client.group(Store.self, Self.values, through: policy)
         let timeout = client.configuration.sessionTimeout
+        if let limit = try await Self.clientTerms(of: coordinator).sessionLimit, timeout > limit {
+            throw LockstepError(
+                .invalidConfiguration,
+                """
+                `sessionTimeout` is \(timeout), and coordination in memory allows at most \(limit). Shorten it, raise \
+                `sessionLimit` on the members, or give the members data directories.
+                """)
+        }
         self.init(
-            coordinator, store, holdTimeout: timeout * 4 / 5, on: nil, .linearizable, forgottenAfter: timeout * 2)
+            coordinator, store, in: cluster, holdTimeout: timeout * 4 / 5, on: nil, .linearizable,
+            forgottenAfter: timeout * 2)
         // Start reading now, so that the first admission is not delayed.
         requests.beginReading()
+    }
+
+    /// Returns the terms for clients, which a member declares right after the group has begun.
+    private static func clientTerms(of coordinator: Coordinator.Handle) async throws -> ClientTerms {
+        let timeout = coordinator.group.usualTimeout
+        let deadline = timeout.deadline
+        while LocalClock.now < deadline {
+            if let terms = try await coordinator.clientTerms() { return terms }
+            try await LocalClock.sleep(for: .milliseconds(1))
+        }
+        throw LockstepError.timedOut(turns.name, after: timeout)
     }
 
     /// The coordinator's updates that end a hold or a wait, or empty a queue.
@@ -181,7 +213,7 @@ public final class Coordination: Sendable {
             var failure: (any Error)?
             do {
                 let token = try await attempt(ticket, turn, within: limit) { [self] ticket in
-                    try await declareGrace()
+                    try await declaration?.send()
                     guard reclaims else { return try await send(ticket) }
                     switch try await coordinator.reclaim(ticket, at: key, askedAt: askedAt) {
                     case .granted(let token): return token
@@ -255,15 +287,6 @@ public final class Coordination: Sendable {
         }
     }
 
-    /// Tells the coordinator this member's grace, once in each incarnation. The member's requests follow it in the order.
-    private func declareGrace() async throws {
-        guard let grace, case let incarnation = coordinator.group.incarnation,
-            declaredBy.withLock({ $0 != incarnation })
-        else { return }
-        _ = try await coordinator.pipeline.declare(grace: grace)
-        declaredBy.withLock { $0 = incarnation }
-    }
-
     private func token(of turn: Turn, within limit: Limit?) async throws -> UInt64 {
         guard let limit else { return try await turn.token() }
         let alarm = Task {
@@ -307,7 +330,7 @@ public final class Coordination: Sendable {
     @discardableResult
     func giveBack(_ body: @escaping @Sendable () async throws -> Void) async -> Bool {
         // One attempt is usually enough, and needs no task of its own. After any error, `insist` decides.
-        if scopes.isInTouch, (try? await body()) != nil { return true }
+        if coordinator.group.timeSinceLeaseExpired == .zero, (try? await body()) != nil { return true }
         return await Task.immediate { [self] in
             let (outcomes, outcome) = AsyncStream.makeStream(of: Bool.self)
             Task.immediate { outcome.yield(await insist(body)) }
@@ -371,8 +394,9 @@ extension Client {
     /// method again.
     ///
     /// - Parameter policy: Which member is called.
-    /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything.
+    /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything, or `invalidConfiguration` if the session is
+    ///   longer than ``Coordination/Options/sessionLimit``.
     public func coordination(through policy: MemberPolicy = .first) async throws -> Coordination {
-        try await Coordination(self, policy)
+        try await Coordination(self, policy, in: configuration.cluster)
     }
 }

@@ -13,8 +13,8 @@ struct DrainCommand: ParsableCommand {
             makes progress. It then finishes its calls in flight and leaves, and 'Node.run()' returns in its \
             program.
 
-            A drained node is no longer a voter of durable groups. A node that is only stopped remains a voter, and \
-            counts as a failure.
+            A drained node is no longer a voter. The command is refused if the voters that remain would have no \
+            majority. A node that is only stopped remains a voter, and counts as a failure.
             """)
 
     @OptionGroup var departure: Departure
@@ -39,8 +39,8 @@ struct RemoveCommand: ParsableCommand {
             that it stops, and the majority continues without it. If the remaining members are not a majority, see \
             'lockstep members forget'.
 
-            A removed member is no longer a voter of durable groups, and stays out until 'lockstep admit'. You can also remove a voter whose node has \
-            already stopped permanently; the command then only takes it out of the voters.
+            A removed member is no longer a voter, and stays out until 'lockstep admit'. You can also remove a voter whose node has \
+            already stopped permanently; the command then only takes it out of the voters. Name a voter that has never joined by its address.
             """)
 
     @OptionGroup var departure: Departure
@@ -55,15 +55,20 @@ struct RemoveCommand: ParsableCommand {
     }
 }
 
-/// `lockstep admit`: lets a removed node join again.
+/// `lockstep admit`: makes a member a voter, or lets a removed node join again.
 struct AdmitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "admit", abstract: "Let a node join again that 'lockstep remove' has taken out.",
+        commandName: "admit", abstract: "Make a member a voter, or let a removed node join again.",
         discussion:
-            "Run this command on the host of a member, or with an operator's credentials. A node with a new name needs no admission."
+            """
+            Run this command on the host of a member, or with an operator's credentials. Between hosts, a node that is not among \
+            the voters joins without a vote. Start the node, admit it, and then add its address to the seeds of all nodes.
+
+            A node that 'lockstep remove' has taken out needs the command twice: once before it can join, and once for its vote.
+            """
     )
 
-    @Argument(help: "The name of the removed node.")
+    @Argument(help: "The name of the member, or of the removed node.")
     var name: String
 
     @Option(help: .cluster)
@@ -71,8 +76,14 @@ struct AdmitCommand: ParsableCommand {
 
     func run() throws {
         let route = try OrderRoute.find(in: cluster)
-        try route.give(.admit(name))
+        let answer = try route.give(.admit(name))
+        guard answer.members[name] == nil else {
+            return Terminal.writeLine(
+                "The voters of \(route.cluster) are \(answer.voters.joined(separator: ", ")). Make them the seeds of all nodes."
+            )
+        }
         Terminal.writeLine("\(name) may join \(route.cluster) again.")
+        Terminal.writeLine("Between hosts it joins without a vote. Admit it again when it runs, to make it a voter.")
     }
 }
 

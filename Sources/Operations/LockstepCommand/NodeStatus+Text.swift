@@ -17,6 +17,7 @@ extension NodeStatus {
         let head = """
             \(members[rank].name) in \(cluster)\(age), view \(view), rank \(rank), \(pollers.text)
               members: \(processes)
+              voters: \(voterList)
 
             """
         let silence =
@@ -79,6 +80,11 @@ extension NodeStatus {
         let state = states.subtracting(["active", "no replica here"]).min().map { "at least one \($0)" } ?? "active"
         return "  \(map.id): \(shards[0].schema.type) in \(shards.count) shards, \(state)\n"
             + lines.map { "    \($0)\n" }.joined()
+    }
+
+    private var voterList: String {
+        voters.map { voter in members.contains { $0.name == voter } ? voter : "\(voter) (ABSENT)" }
+            .joined(separator: ", ")
     }
 
     /// The age of the cluster's state.
@@ -214,6 +220,7 @@ extension NodeStatus.Group {
         let slow = status.slow.map { "\($0.name) has been behind the others for \(time($0.duration))" }
         let head: [String?] = [
             placement.suspension.map { "suspended: \($0)" },
+            status.stateLoss.map { "acknowledged updates may be lost: \($0)" },
             status.load.map {
                 "the state is being loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
             },

@@ -48,9 +48,21 @@ public struct GroupOptions: Sendable, Hashable {
     public var allowedAtMemoryLimit: Set<String> = []
 
     /// The choice of whether the group's state outlives its processes; the same at all members.
-    public var durability: Durability
-    /// True if a durable group goes on with fewer replicas than a majority of its voters, down to a single copy. The group
-    /// shrinks only if all members that host it set this.
+    public var durability: Durability {
+        get { chosenDurability ?? .inMemory }
+        set { chosenDurability = newValue }
+    }
+    /// The ``durability`` if the program has set it. A library may choose for a program that has not.
+    @_spi(Services)
+    public private(set) var chosenDurability: Durability?
+    /// The state with which a group in memory begins in a new cluster, if the best surviving copy may lack acknowledged updates.
+    ///
+    /// A node that outlives the majority of the voters gives its copy to the next cluster. That copy is current unless the other
+    /// voters could have continued without the node. In every other case the members log an error, and ``GroupStatus/stateLoss``
+    /// says why. See <doc:Failures>.
+    public var outdatedCopy = OutdatedCopy.keep
+    /// True if a durable group of one host goes on with fewer replicas than a majority of its voters, down to a single copy. The
+    /// group shrinks only if all members that host it set this. A node with ``NodeConfiguration/seeds`` refuses the option.
     ///
     /// By default the group is suspended instead, so that any majority of its data directories can restart it. A group that has
     /// shrunk needs the directories of its last holders for a restart, and loses updates with them. A group whose cluster
@@ -85,7 +97,20 @@ public struct GroupOptions: Sendable, Hashable {
     package var namesForwardingMembers = false
 
     /// Creates the default options, which suit most groups.
-    public init(durability: Durability = .inMemory) { self.durability = durability }
+    public init() {}
+
+    /// Creates the default options with a ``durability``.
+    public init(durability: Durability) { chosenDurability = durability }
+
+    /// The choice between a copy of a group's state that may be outdated, and an empty state.
+    public enum OutdatedCopy: Sendable, Hashable, Codable {
+        /// The group continues from the copy.
+        case keep
+        /// The group begins again with the state that its initializer makes.
+        case discard
+        /// The group does not begin, and its calls throw ``LockstepError/Code/stateLost`` until it is deleted.
+        case refuse
+    }
 
     /// The response of a group to replicas that differ. See <doc:Determinism>.
     public enum DivergenceResponse: Sendable, Hashable {

@@ -14,8 +14,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var name: String
     /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
-    /// Nodes that restart with durable groups need not all arrive: more than half of this number are enough, and so is
-    /// a majority of each group's voters. They wait a moment for the rest, 200 milliseconds by default. The rule for ``seeds`` holds all the same.
+    /// Nodes that have been members before need not all arrive. Between hosts a majority of the voters is enough. On one host more
+    /// than half of this number are, and so is a majority of each durable group's voters. They wait a moment for the rest.
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
@@ -35,8 +35,10 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
     /// Port 0 is one that the system chooses.
     public var listen: NodeAddress?
-    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in any order. A
-    /// first view needs more than half of the seeds, whichever they are, so make every voting node a seed.
+    /// The ``listen`` addresses of the cluster's voters; the same on all nodes, in any order. Three or five are usual.
+    ///
+    /// The cluster serves while more than half of its voters run and reach each other. Further nodes hold replicas and have no
+    /// vote. After `lockstep drain`, `remove` or `admit` has changed the voters, give the new list to all nodes.
     public var seeds: [NodeAddress] = []
     /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.
     public var monitoring: Monitoring?
@@ -131,9 +133,8 @@ public struct NodeConfiguration: Sendable, Hashable {
         /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that includes the
         /// node again.
         ///
-        /// If no view has a majority any more, a witness or a node with durable groups founds a new cluster with the
-        /// restarted nodes. The numbers of its views begin at 1 again, and groups in memory begin empty. A node that has
-        /// only groups in memory does not count for a first view.
+        /// If no view has a majority any more, the node founds a new cluster with the restarted nodes, and gives that cluster the
+        /// state of its groups in memory. The numbers of the views begin at 1 again. See ``GroupOptions/outdatedCopy``.
         case automatically
     }
 
@@ -237,6 +238,9 @@ public struct NodeConfiguration: Sendable, Hashable {
                 be distinct. Expect more nodes, or name fewer seeds.
                 """
             )
+            try Self.require(
+                role.mayVote || !seeds.contains { $0 == listen },
+                "This reader is among its `seeds`, and a reader has no vote. Take it out of the seeds, or give it another role.")
             for seed in seeds {
                 try Self.require(
                     (1...65_535).contains(seed.port), "A seed needs a port from 1 to 65535, and \(seed) has none.")
@@ -279,8 +283,10 @@ public struct NodeConfiguration: Sendable, Hashable {
     package var membershipSettings: MembershipSettings {
         let timeout = failureTimeout.nanoseconds
         // Heartbeats are almost all that an idle node does, so it sends just enough for a few to be late.
-        return MembershipSettings(
+        var settings = MembershipSettings(
             timeout: timeout, heartbeatInterval: timeout / 5, backoff: timeout / 20, grace: 10 * timeout)
+        settings.blockedTimeout = max(Duration.seconds(5).nanoseconds, 10 * timeout)
+        return settings
     }
 
     static func check(ringBytes: Int) throws(LockstepError) {

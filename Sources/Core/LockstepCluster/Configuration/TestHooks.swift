@@ -1,10 +1,15 @@
+import LockstepProtocol
+
 /// The clock and the network that a test cluster of `LockstepTesting` gives to one of its nodes.
 package final class TestHooks: Sendable, Hashable {
     /// Returns the nanoseconds by which the time of the node's groups is ahead of the wall clock.
     package let clockAdvance: @Sendable () -> Int64
     package let connectionFilter: ConnectionFilter
+    /// The rules of the founding that hold. A test takes one out, to see that its checker notices.
+    package let rules: Rules
 
-    package init(clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter) {
+    package init(clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter, rules: Rules = .all) {
+        self.rules = rules
         self.clockAdvance = clockAdvance
         self.connectionFilter = connectionFilter
     }

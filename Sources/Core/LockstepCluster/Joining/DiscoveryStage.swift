@@ -1,7 +1,9 @@
+import LockstepProtocol
+
 /// The identity of one cluster, from its first view to the end of its last member.
 @Wire
 package struct ClusterID: Hashable, Sendable, Codable {
-    /// The gatherer's wall clock at its proposal, in nanoseconds. It only decides between two clusters that meet.
+    /// The gatherer's wall clock at its proposal, in nanoseconds. It tells a cluster from an earlier one.
     package var time: Int64
     /// The incarnation of the seed that has proposed the first view, and the number of that proposal.
     package var gatherer: UInt64
@@ -14,14 +16,20 @@ package struct ClusterID: Hashable, Sendable, Codable {
     }
 }
 
-/// The state that a member would give up if it left its view.
-package enum Stake: UInt8, Sendable, Codable {
-    /// The member is a witness, or has no group yet.
-    case nothing
-    /// The member has only groups in memory, of which it may hold the last copy.
-    case memory
-    /// The member has durable groups, which a new cluster recovers.
-    case durable
+/// A proposal for the first view of a cluster.
+@Wire
+package struct FirstView: Equatable, Sendable, Codable {
+    package var id: ClusterID
+    package var members: [MeshNode]
+    package var voters: Voters
+
+    package init(id: ClusterID, members: [MeshNode], voters: Voters) {
+        self.id = id
+        self.members = members
+        self.voters = voters
+    }
+
+    package func contains(_ incarnation: UInt64) -> Bool { members.contains { $0.id == incarnation } }
 }
 
 /// A cluster, as one of its members reports it.
@@ -31,15 +39,14 @@ package struct ClusterReport: Equatable, Sendable, Codable {
     package var view: UInt64
     package var members: [MeshNode]
     package var hasMajority: Bool = true
-    /// The reporting member's stake, which matters only while it has no majority.
-    package var stake: Stake = .nothing
+    package var voters: Voters
 
-    package init(id: ClusterID, view: UInt64, members: [MeshNode], hasMajority: Bool = true, stake: Stake = .nothing) {
+    package init(id: ClusterID, view: UInt64, members: [MeshNode], voters: Voters, hasMajority: Bool = true) {
         self.id = id
         self.view = view
         self.members = members
         self.hasMajority = hasMajority
-        self.stake = stake
+        self.voters = voters
     }
 
     package func contains(_ incarnation: UInt64) -> Bool { members.contains { $0.id == incarnation } }
@@ -48,11 +55,11 @@ package struct ClusterReport: Equatable, Sendable, Codable {
 /// A node's progress into a cluster, which it tells every seed, and a seed tells every node.
 @Wire
 package enum DiscoveryStage: Equatable, Sendable, Codable {
-    /// The node looks for a cluster. It is **quiet** if no cluster has called it for two periods. A seed that
+    /// The node looks for a cluster. It is **quiet** if no cluster has called it for two periods. A voter that
     /// `canGather` reaches enough nodes for a first view. `present` names the searching nodes that the node reaches.
     case searching(isQuiet: Bool, canGather: Bool, present: [String])
     /// The node takes part in one proposal of a first view. It is ready when `unconnected` is empty.
-    case invited(ClusterID, members: [MeshNode], unconnected: [UInt64])
+    case invited(FirstView, unconnected: [UInt64])
     /// The node asks a running cluster for admission.
     case candidate(ClusterID)
     case member(ClusterReport)
@@ -62,9 +69,10 @@ extension DiscoveryStage {
     package var isValid: Bool {
         switch self {
         case .searching(_, _, let present): present.count <= ControlLimit.membersMax && present.allSatisfy(\.fitsName)
-        case .invited(_, let members, let unconnected): members.isValid && unconnected.count <= members.count
+        case .invited(let view, let unconnected):
+            view.members.isValid && view.voters.isValid && unconnected.count <= view.members.count
         case .candidate: true
-        case .member(let report): report.members.isValid
+        case .member(let report): report.members.isValid && report.voters.isValid
         }
     }
 

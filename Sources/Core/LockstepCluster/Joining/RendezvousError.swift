@@ -6,8 +6,8 @@ package enum RendezvousError: Error {
     case nameTaken(detail: String)
     /// The processes run versions of Lockstep that do not understand each other.
     case versionMismatch(ours: Int, theirs: Int)
-    /// The nodes do not agree on how many they should be.
-    case expectedMismatch(detail: String)
+    /// The nodes do not agree on how many they should be, or on their seeds.
+    case mismatch(detail: String)
     /// The cluster's address belongs to a process of another user.
     case otherUser(detail: String)
     /// The cluster has another key.
@@ -29,7 +29,7 @@ package enum RendezvousError: Error {
 extension RendezvousError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .nameTaken(let detail), .expectedMismatch(let detail), .otherUser(let detail),
+        case .nameTaken(let detail), .mismatch(let detail), .otherUser(let detail),
             .otherKey(let detail), .untrusted(let detail), .unresolved(let detail), .rejected(let detail):
             detail
         case .versionMismatch(let ours, let theirs):

@@ -48,7 +48,7 @@ package enum PlacementPlan: Codable, Sendable, Hashable {
         while chosen.count < count {
             let costs = request.members.filter { !chosen.contains($0) }.map { member in
                 let sharing = chosen.reduce(0) { $0 + $1.sharing(with: member) }
-                return (member, cost: (sharing, member.role.votes ? 0 : 1, loads[member.incarnation], member.rank))
+                return (member, cost: (sharing, member.role.mayVote ? 0 : 1, loads[member.incarnation], member.rank))
             }
             guard let (next, _) = costs.min(by: { $0.cost < $1.cost }) else { break }
             chosen.append(next)

@@ -1,12 +1,12 @@
 extension GroupStatus {
     /// The number of further members that may fail at once, whichever they are, while the cluster and all its groups keep serving.
     ///
-    /// The number counts hosts that fail or are cut off. If only processes end, and the kernel of a surviving member reports
-    /// that, the view can go on with fewer members.
+    /// The number counts hosts that fail or are cut off. A cluster of one host goes on with fewer members if their
+    /// processes end, because the kernel reports that.
     public struct FailureTolerance: Sendable, Hashable, Codable, CustomStringConvertible {
         /// The number of failures; 0 also if the cluster or a group has stopped already.
         public let failures: Int
-        /// A group that tolerates no more than ``failures``; nil if the majority of the view sets the limit.
+        /// A group that tolerates no more than ``failures``; nil if the majority of the voters sets the limit.
         public let limitingGroup: GroupID?
 
         package init(failures: Int, limitingGroup: GroupID?) {

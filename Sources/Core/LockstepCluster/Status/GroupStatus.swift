@@ -36,6 +36,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// The divergence of the replicas; nil if they have always been equal. It stays after a repair, because its cause does:
     /// look for code in the executed methods that behaves differently in two processes.
     public let divergence: GroupStatus.Divergence?
+    /// The reason why a group in memory may lack acknowledged updates; nil if it has lost none. See ``GroupOptions/outdatedCopy``.
+    public package(set) var stateLoss: String?
     /// The group's history in this member's data directory; nil for a group in memory.
     public let storage: Storage?
 

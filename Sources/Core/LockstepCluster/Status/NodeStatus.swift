@@ -6,8 +6,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let cluster: String
     /// The time at which the cluster hosted its first group, by the clock of the member that did; nil before.
     ///
-    /// A cluster keeps its state as long as one member lives. If this is later than you expect, all members had ended, and this is
-    /// another cluster of the same name, which began empty.
+    /// If this is later than you expect, a majority of the voters had ended, and this is another cluster of the same name. Its groups
+    /// in memory began with the state of the surviving nodes, or empty if there were none.
     public let began: Timestamp?
     /// The number of the view that the node is in.
     public let view: UInt64
@@ -23,8 +23,11 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let rdma: RDMA?
     /// The groups that the node hosts, by name.
     public let groups: [Group]
-    /// False if the node hears less than a majority of its view, and so delivers nothing new.
+    /// False if the node hears less than a majority of the voters, and so delivers nothing new.
     public package(set) var hearsMajority = true
+    /// The names of the nodes over which every majority is counted, whether or not they are members at present. A voter that has
+    /// never been a member appears with its address.
+    public package(set) var voters: [String] = []
     /// The number of further failures that the cluster tolerates; nil if the node was too busy to report it.
     public internal(set) var tolerance: GroupStatus.FailureTolerance?
     /// The state of the mirror; nil without ``NodeConfiguration/mirror``.

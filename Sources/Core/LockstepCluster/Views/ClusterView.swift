@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepProtocol
 
 /// The agreed list of members of a cluster. Every member sees the same views, in the same order.
 public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
@@ -8,6 +9,9 @@ public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
     public let members: [Member]
     /// This node's rank: its place in ``members``.
     public let rank: Int
+
+    /// The voters of a cluster of several hosts; nil on one host, where all members but the readers vote.
+    package let voters: Voters?
 
     /// This node.
     package var me: Member { members[rank] }
@@ -67,6 +71,8 @@ public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
         /// The place at which the member accepts direct channels.
         public var channelAddress: ChannelAddress { ChannelAddress(id: incarnation, port: address) }
 
+        package var voter: Voter? { MeshNode(self).voter }
+
         /// The member's role in the cluster.
         public var role: NodeRole { traits.role }
         /// The labels that describe the member and its location.
@@ -87,18 +93,40 @@ public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    package init(number: UInt64, members: [Member], rank: Int, change: Change? = nil) {
+    package init(number: UInt64, members: [Member], rank: Int, change: Change? = nil, voters: Voters? = nil) {
+        self.voters = voters
         self.number = number
         self.members = members
         self.rank = rank
         self.change = change
     }
 
-    /// True if a view may begin without any of `members`, which include this node. The rest of `members` may be dead,
-    /// and then do not count toward a majority.
+    /// Returns true if a member counts toward a majority.
+    package func votes(_ member: Member) -> Bool {
+        guard let voters else { return member.role.mayVote }
+        return member.voter.map { voters.contains($0.address) } ?? false
+    }
+
+    /// The names of the voters, present or not. A voter that has never been a member has its address.
+    package var voterNames: [String] {
+        (voters?.all.map(\.label) ?? members.filter(votes).map(\.name)).sorted()
+    }
+
+    /// Returns how many of some members may fail while the rest are a majority; negative if they are none.
+    package func surplus(of some: [Member]) -> Int {
+        if let voters { return voters.surplus(of: Set(some.compactMap(\.voter?.address))) }
+        return some.count(where: votes) - (members.count(where: votes) / 2 + 1)
+    }
+
+    /// True if a view, or a new cluster, may begin without any of `members`, which include this node. On one host the rest of
+    /// `members` may be dead, and then do not count toward a majority.
     package func canGoOn(without members: [Member]) -> Bool {
+        if let voters {
+            let others = Set(voters.all.map(\.address)).subtracting(members.compactMap(\.voter?.address))
+            return voters.isMajority(others)
+        }
         let gone = Set(members.map(\.incarnation))
-        return self.members.count { $0.role.votes && !gone.contains($0.incarnation) } > (me.role.votes ? 1 : 0)
+        return self.members.count { votes($0) && !gone.contains($0.incarnation) } > (votes(me) ? 1 : 0)
     }
 
     /// For logs: `view 1: a, b, c (this node is b)`.

@@ -13,6 +13,12 @@ public struct GroupView: Sendable, Hashable {
     /// The members that were not replicas before.
     public var joined: [ClusterView.Member] { change.joined }
 
+    package init(number: UInt64, replicas: [ClusterView.Member], change: ClusterView.Change) {
+        self.number = number
+        self.replicas = replicas
+        self.change = change
+    }
+
     /// - Parameters:
     ///   - view: The view of the cluster, which is not its first.
     ///   - replicas: The replicas in it.

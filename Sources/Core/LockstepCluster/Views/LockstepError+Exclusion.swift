@@ -22,6 +22,14 @@ extension LockstepError {
                 its disk, its network and its processor limit. \(Self.howToComeBack)
                 """
             )
+        case .abandoned(let view):
+            self.init(
+                .excluded,
+                """
+                This node has left view \(view), because no next view could be formed: the only replicas of a group were silent, or \
+                the members that reach each other were no majority. Repair the network. \(Self.howToComeBack)
+                """
+            )
         case .forgotten:
             self.init(
                 .excluded,

@@ -4,7 +4,7 @@ import LockstepProtocol
 // Beside its place, a member's record holds the details that the node introduced itself with.
 extension MemberRecord {
     package init(_ peer: Peer, _ node: MeshNode) {
-        self.init(peer: peer, incarnation: node.incarnation, votes: node.traits.role.votes, info: node.bytes)
+        self.init(peer: peer, incarnation: node.incarnation, mayVote: node.traits.role.mayVote, voter: node.voter, info: node.bytes)
     }
 
     /// The name of the node, for messages.
@@ -27,7 +27,7 @@ extension ClusterView {
         var members: [Member] = []
         for (rank, member) in view.members.enumerated() { members.append(try Member(member, rank: rank)) }
         guard let rank = view.rank(of: me) else { preconditionFailure("a node must be a member of its view") }
-        self.init(number: view.number, members: members, rank: rank, change: change)
+        self.init(number: view.number, members: members, rank: rank, change: change, voters: view.voters)
     }
 }
 

@@ -1,3 +1,5 @@
+import LockstepProtocol
+
 /// A node of a cluster, as it introduces itself to the others.
 @Wire
 package struct MeshNode: Sendable, Hashable, Codable {
@@ -23,6 +25,12 @@ package struct MeshNode: Sendable, Hashable, Codable {
     }
 
     package var id: UInt64 { incarnation }
+
+    /// The place that the node holds if the voters have its address; nil for a reader, and in a cluster of one host.
+    package var voter: Voter? {
+        guard traits.role.mayVote, let address else { return nil }
+        return Voter(address: address.description, name: name, directory: traits.directory)
+    }
 
     /// Returns the node with the process ID from the kernel, if there is one, in place of the ID that it has reported.
     package func seen(as process: Int32) -> MeshNode {

@@ -13,6 +13,8 @@ package struct NodeTraits: Sendable, Hashable, Codable {
     package var pollers = 1
     /// True if the node was excluded, and has come back without a restart.
     package var hasRejoined = false
+    /// The identity of the node's data directory; nil if it has none.
+    package var directory: UInt64?
 
     package init() {}
 

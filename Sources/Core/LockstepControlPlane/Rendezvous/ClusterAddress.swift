@@ -36,7 +36,6 @@ final class ClusterAddress: Sendable {
     func gather() throws(RendezvousError) -> Bool {
         giveUp()
         guard let listener = try LocalListener(at: request.place) else { return false }
-        guard request.founding.isAllowed else { throw .rejected(Founding.refusal) }
         try state.withLock { state throws(RendezvousError) in state = try answer(at: listener) }
         return true
     }

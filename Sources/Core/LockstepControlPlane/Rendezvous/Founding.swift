@@ -1,33 +1,29 @@
+import LockstepProtocol
+
 /// A node's part in a first view, should it find no running cluster.
 package struct Founding: Sendable {
     /// The votes in the node's data directory.
     package var votes: [VoteSummary] = []
-    /// False for a node that rejoins with groups in memory alone: in a first view they would silently begin empty.
-    package var isAllowed = true
+    /// The voters of the last view that the node has recorded.
+    package var voters: Voters?
     /// Called when the nodes that this one waits for change.
     package var report: @Sendable (JoinProgress) -> Void = { _ in }
 
     package init(
-        votes: [VoteSummary] = [], isAllowed: Bool = true, report: @escaping @Sendable (JoinProgress) -> Void = { _ in }
+        votes: [VoteSummary] = [], voters: Voters? = nil, report: @escaping @Sendable (JoinProgress) -> Void = { _ in }
     ) {
         self.votes = votes
-        self.isAllowed = isAllowed
+        self.voters = voters
         self.report = report
     }
-
-    /// The reason given to a node that may not be in a first view.
-    static let refusal = """
-        This node cannot rejoin: no member of its cluster answers. If all members have ended, the state of the groups \
-        in memory is gone: end this process, and restart all nodes.
-        """
 }
 
 extension [RendezvousHello] {
-    /// True if these nodes may form a first view although fewer are here than the first of them expects, because
-    /// they have durable groups to recover. A group whose voters are missing then waits alone, and delays no other group.
+    /// True if these nodes of one host may form a first view although fewer are here than the first of them expects, because
+    /// they have groups to recover. A group whose voters are missing then waits alone, and delays no other group.
     var mayRestart: Bool {
         let votes = flatMap(\.votes)
-        guard let expected = first?.expected, !votes.isEmpty, contains(where: \.node.traits.role.votes) else {
+        guard let expected = first?.expected, hasHistory, contains(where: \.node.traits.role.mayVote) else {
             return false
         }
         return count > expected / 2 || votes.contains(where: \.acceptsLoss)

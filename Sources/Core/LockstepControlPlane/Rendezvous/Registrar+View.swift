@@ -49,7 +49,6 @@ extension Registrar {
             )
         }
         if case .running(let cluster) = phase { return objection(to: hello, in: cluster) }
-        guard hello.mayFound else { return (.refused, Founding.refusal) }
         if let other = sockets.links.first(where: { $0.node?.name == hello.node.name }) {
             return (
                 .nameTaken,

@@ -1,11 +1,15 @@
 import CLockstep
+import LockstepProtocol
 
 /// The view and members of a running cluster, which a joining node must know.
 package struct RunningCluster: Sendable, Equatable {
     let view: UInt64
     let members: [MeshNode]
+    /// Nil on one host.
+    let voters: Voters?
 
-    package init(view: UInt64, members: [MeshNode]) {
+    package init(view: UInt64, members: [MeshNode], voters: Voters? = nil) {
+        self.voters = voters
         self.view = view
         self.members = members
     }

@@ -1,5 +1,6 @@
 import CLockstep
 import LockstepFabric
+import LockstepProtocol
 
 /// A node's way into its cluster, and, once it is a member, its part in keeping the cluster's address.
 ///
@@ -32,8 +33,8 @@ import LockstepFabric
 package final class Rendezvous: Sendable {
     /// The way in which a node came into its cluster.
     package enum Outcome: Sendable, Equatable {
-        /// The node is in the first view, and connected to the members that are still alive.
-        case founded(rank: Int, members: [MeshNode])
+        /// The node is in the first view, and connected to the members that are still alive. On one host it has no voters.
+        case founded(rank: Int, members: [MeshNode], voters: Voters? = nil)
         /// The cluster runs, in this view. This node is connected to the members that could be reached, at least one,
         /// and has to ask them to be admitted.
         case candidate(view: UInt64, members: [MeshNode])
@@ -108,8 +109,8 @@ package final class Rendezvous: Sendable {
 
     /// Sets the members that are reported to joining nodes. Call it for each installed view; the node answers at the
     /// cluster's address from its first view on.
-    package func setMembers(_ members: [MeshNode], view: UInt64) throws(RendezvousError) {
-        let cluster = RunningCluster(view: view, members: members)
+    package func setMembers(_ members: [MeshNode], view: UInt64, voters: Voters? = nil) throws(RendezvousError) {
+        let cluster = RunningCluster(view: view, members: members, voters: voters)
         if let seeds { seeds.tell(.view(cluster)) } else { try address.answer(with: cluster) }
     }
 

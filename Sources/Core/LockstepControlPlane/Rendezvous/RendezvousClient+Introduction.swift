@@ -50,7 +50,7 @@ extension RendezvousError {
         self =
             switch code {
             case .nameTaken: .nameTaken(detail: sentence)
-            case .expected: .expectedMismatch(detail: sentence)
+            case .expected: .mismatch(detail: sentence)
             case .otherUser: .otherUser(detail: sentence)
             case .otherKey: .otherKey(detail: sentence)
             case .version, .malformed, .cluster, .tooMany, .crossed, .refused, .revoked: .rejected(sentence)

@@ -12,10 +12,10 @@ extension RendezvousClient {
             if let event = news.outcome { return try outcome(of: event, seeds) }
             if news.isRefused, let error = news.error { throw error }
             try checkOrders()
-            if case .invited(let id, let members, _) = news.stage {
+            if case .invited(let view, _) = news.stage {
                 // The members of higher rank call this node.
-                let lower = members.prefix { $0.id != request.incarnation }
-                if exchange(&invitation, with: id) != id {
+                let lower = view.members.prefix { $0.id != request.incarnation }
+                if exchange(&invitation, with: view.id) != view.id {
                     control.forgetFailures()
                     lower.forEach(mesh.connect)
                 }
@@ -31,8 +31,11 @@ extension RendezvousClient {
 
     private func outcome(of event: Discovery.Event, _ seeds: SeedCalls) throws -> Rendezvous.Outcome {
         switch event {
-        case .founded(let members):
-            return .founded(rank: members.firstIndex { $0.id == request.incarnation } ?? 0, members: members)
+        case .founded(let view):
+            guard let rank = view.members.firstIndex(where: { $0.id == request.incarnation }) else {
+                preconditionFailure("a founder must be a member of the first view")
+            }
+            return .founded(rank: rank, members: view.members, voters: view.voters)
         case .found(let cluster):
             // A host that has vanished in silence is still in the list, and a call to it takes seconds to fail.
             let deadlineForOthers = now() + request.period
@@ -41,8 +44,8 @@ extension RendezvousClient {
             }
             guard reached else { throw Rendezvous.TryAgain() }
             return .candidate(view: cluster.view, members: cluster.members)
-        case .mismatch(let expected):
-            throw RendezvousError.expectedMismatch(detail: request.hello(of: mesh.own).mismatch(with: expected))
+        case .mismatch(let reason):
+            throw RendezvousError.mismatch(detail: reason)
         case .startOver, .leave:
             throw Rendezvous.TryAgain()
         }

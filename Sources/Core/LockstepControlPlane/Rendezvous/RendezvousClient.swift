@@ -105,9 +105,8 @@ extension RendezvousClient {
         if control.isCancelled { throw CancellationError() }
         guard lockstep_monotonic_ns() < request.deadline else {
             let progress = progress ?? request.progressAlone
-            let refusal = request.founding.isAllowed ? nil : Founding.refusal
             // A node that has refused the connection may have ended for that reason, and is then missing too.
-            let advice = control.refusals + progress.advice + [problem, refusal].compactMap(\.self)
+            let advice = control.refusals + progress.advice + [problem].compactMap(\.self)
             throw RendezvousError.timedOut(
                 present: progress.present, expected: request.expected,
                 problem: advice.isEmpty ? nil : advice.joined(separator: " "))

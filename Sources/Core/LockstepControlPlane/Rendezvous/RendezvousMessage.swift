@@ -1,28 +1,4 @@
-/// A node's introduction. On one host, the descriptor of its region comes with it.
-@Wire
-package struct RendezvousHello: Equatable, Sendable, Codable {
-    var cluster: String
-    /// The number of nodes in the first view.
-    var expected: Int
-    var node: MeshNode
-    var votes: [VoteSummary] = []
-    /// False if the node only joins a cluster that runs.
-    var mayFound: Bool = true
-
-    package init(cluster: String, expected: Int, node: MeshNode, votes: [VoteSummary] = [], mayFound: Bool = true) {
-        self.cluster = cluster
-        self.expected = expected
-        self.node = node
-        self.votes = votes
-        self.mayFound = mayFound
-    }
-
-    /// Returns the message for this node if the nodes that wait already expect another number.
-    func mismatch(with others: Int) -> String {
-        "This node expects \(expected) nodes in cluster \"\(cluster)\" and those already waiting expect \(others): "
-            + "give all nodes the same number."
-    }
-}
+import LockstepProtocol
 
 /// One message between a node and the registrar of its host, or a seed.
 @Wire
@@ -59,7 +35,7 @@ extension RendezvousMessage: ControlMessage {
         case .handshake(let step): step.isValid
         case .hello(let hello):
             hello.cluster.fitsName && Self.viewSizes ~= hello.expected && hello.node.isValid
-                && hello.votes.allSatisfy(\.isValid)
+                && hello.votes.allSatisfy(\.isValid) && hello.recordedVoters?.isValid != false
         case .reject(_, let sentence), .failed(_, let sentence), .abandon(_, let sentence): sentence.fitsSentence
         case .waiting(let present, let expected, let missing):
             Self.viewSizes ~= expected && Self.viewSizes ~= present.count && missing.count <= ControlLimit.membersMax

@@ -1,5 +1,6 @@
 import Glibc
 import LockstepFabric
+import LockstepProtocol
 import Logging
 
 /// The parameters that a node needs to find the others of its cluster.
@@ -25,6 +26,8 @@ package struct RendezvousRequest: Sendable {
     package var network: NodeNetwork?
     /// See ``Discovery/period``. On one host, nodes that restart wait this long for the other expected nodes.
     package var period = Discovery.period(for: .milliseconds(100))
+    /// See ``Discovery/leaseTerm``.
+    package var leaseTerm: Int64 = 0
     /// The time that a connection to the registrar here may be silent; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
     /// The function with which the mesh maps the memory of other nodes; tests make it fail.
@@ -55,7 +58,8 @@ package struct RendezvousRequest: Sendable {
     /// Returns this node's introduction.
     func hello(of node: MeshNode) -> RendezvousHello {
         RendezvousHello(
-            cluster: cluster, expected: expected, node: node, votes: founding.votes, mayFound: founding.isAllowed)
+            cluster: cluster, expected: expected, node: node, votes: founding.votes, seeds: network?.seeds ?? [],
+            recordedVoters: founding.voters)
     }
 
     /// Throws if the registrar would reject the request, before any socket is opened.

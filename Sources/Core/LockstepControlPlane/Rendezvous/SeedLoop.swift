@@ -22,12 +22,12 @@ package final class SeedConnection: SocketLink {
     package var expiry: Int64 { (hello == nil ? connection.openedAt : connection.heardAt) + silenceNanoseconds }
 }
 
-/// The thread that keeps a connection to every seed, answers the nodes that call this one, and steps the ``Discovery``.
+/// The thread that keeps a connection to every seed and voter, answers the nodes that call this one, and steps the ``Discovery``.
 package final class SeedLoop: SocketLoop {
     package enum Order: Sendable {
         case connected(Set<UInt64>)
         case view(RunningCluster)
-        case majority(Bool, Stake)
+        case majority(Bool)
         case stop
     }
 
@@ -49,7 +49,7 @@ package final class SeedLoop: SocketLoop {
         self.request = request
         self.network = network
         self.publish = publish
-        discovery = Discovery(request.hello(of: own), seeds: network.seeds, period: request.period, now: now())
+        discovery = Discovery(request.hello(of: own), period: request.period, leaseTerm: request.leaseTerm, now: now())
         sockets = try SocketSet(
             of: request.name, in: request.cluster, listeners: [network.endpoint.visitors], logger: request.logger)
     }
@@ -62,7 +62,7 @@ package final class SeedLoop: SocketLoop {
         switch order {
         case .connected(let nodes): connected = nodes
         case .view(let cluster): discovery.note(cluster)
-        case .majority(let isHeard, let stake): discovery.note(hasMajority: isHeard, stake: stake)
+        case .majority(let isHeard): discovery.note(hasMajority: isHeard)
         case .stop:
             network.endpoint.visitors.setOpen(false)
             for link in sockets.links { close(link) }
@@ -79,7 +79,10 @@ package final class SeedLoop: SocketLoop {
             let ticksPerBeat = discovery.stage.report == nil ? 4 : 1
             nextTick = time + discovery.period / Int64(2 * ticksPerBeat)
             ticks += 1
-            for seed in network.others { call(seed, at: time) }
+            for callee in discovery.callees.sorted().compactMap({ NodeAddress($0) })
+            where callee != network.endpoint.address {
+                call(callee, at: time)
+            }
             tell(isBeat: ticks % ticksPerBeat == 0)
         } else {
             tell(isBeat: false)

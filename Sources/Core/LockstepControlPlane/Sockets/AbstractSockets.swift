@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// Returns the part after `prefix` of the names of this network namespace's abstract sockets. A connection has the name
 /// of the socket that accepted it.
-func abstractSocketNames(after prefix: String) -> Set<String> {
+package func abstractSocketNames(after prefix: String) -> Set<String> {
     // Few of the thousands of sockets match, so only those are converted to strings.
     let prefix = Array("@\(prefix)".utf8)
     var names: Set<String> = []

@@ -12,7 +12,7 @@ package enum AdminCommand: Codable, Hashable, Sendable {
     case drain(isForced: Bool)
     /// Tell another member to leave at once, on the same condition.
     case remove(String, isForced: Bool)
-    /// Let a removed node join again.
+    /// Let a removed node join again, or give a member a vote.
     case admit(String)
     /// Refuse the keys that were issued to a name. Without force, such a key must have connected before.
     case revoke(String, isForced: Bool)
@@ -38,12 +38,15 @@ package enum AdminCommand: Codable, Hashable, Sendable {
         package private(set) var speaker = ""
         /// The incarnation of each member by its name, in the view in which the order arrived.
         package private(set) var members: [String: UInt64] = [:]
+        /// The names of the voters after the order.
+        package private(set) var voters: [String] = []
         /// The answer to ``AdminCommand/listDenials``.
         package private(set) var denied: [String] = []
 
         package init(refusal: String) { self.refusal = refusal }
 
-        package init(_ view: ClusterView, denied: [String]) {
+        package init(_ view: ClusterView, voters: [String], denied: [String]) {
+            self.voters = voters
             speaker = view.me.name
             for member in view.members { members[member.name] = member.incarnation }
             self.denied = denied

@@ -17,6 +17,8 @@ package struct Decision: Hashable, Sendable {
     package var newcomers: [MemberRecord]
     /// For each group, the position up to which every survivor delivers.
     package var trims: [Trim]
+    /// The voters of the next view; nil if they stay as they are.
+    package var voters: Voters?
 
     /// The position that a group reached in a view: one word.
     package struct Trim: Hashable, Sendable {
@@ -47,7 +49,7 @@ package struct Decision: Hashable, Sendable {
             slow.bits,
         ]
         for newcomer in newcomers { words += newcomer.words }
-        return words + trims.map(\.word)
+        return words + trims.map(\.word) + (voters?.words ?? [])
     }
 
     /// Decodes the words; nil if they are malformed.
@@ -65,8 +67,12 @@ package struct Decision: Hashable, Sendable {
             guard let newcomer = MemberRecord(from: &rest) else { return nil }
             newcomers.append(newcomer)
         }
-        guard rest.count == words[6] else { return nil }
-        trims = rest.map { Trim(word: $0) }
+        guard rest.count >= words[6] else { return nil }
+        trims = rest.prefix(Int(words[6])).map { Trim(word: $0) }
+        rest = rest.dropFirst(trims.count)
+        guard !rest.isEmpty else { return }
+        voters = Voters(from: &rest)
+        guard voters != nil, rest.isEmpty else { return nil }
     }
 
     init(
@@ -107,34 +113,4 @@ struct GroupWord {
     }
 
     var word: UInt64 { mark << 62 | UInt64(group) << 48 | position }
-}
-
-extension MemberRecord {
-    /// The bit set beside the peer index of a member that does not vote.
-    private static let voteless: UInt64 = 1 << 32
-
-    var words: [UInt64] {
-        var words = [UInt64(peer.index) | (votes ? 0 : Self.voteless), incarnation, UInt64(info.count)]
-        for start in stride(from: 0, to: info.count, by: 8) {
-            let bytes = info[start..<min(start + 8, info.count)]
-            words.append(bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) })
-        }
-        return words
-    }
-
-    /// Takes a record from the front; nil if no correct peer writes such words.
-    init?(from words: inout ArraySlice<UInt64>) {
-        guard words.count >= 3 else { return nil }
-        let head = Array(words.prefix(3))
-        let place = head[0] & ~Self.voteless
-        let votes = head[0] & Self.voteless == 0
-        words = words.dropFirst(3)
-        guard place < UInt64(Peer.countMax), head[1] != 0, head[2] <= UInt64(Self.infoMax) else { return nil }
-        let count = Int(head[2])
-        let body = words.prefix((count + 7) / 8)
-        guard body.count == (count + 7) / 8 else { return nil }
-        words = words.dropFirst(body.count)
-        let bytes = body.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } }
-        self.init(peer: Peer(Int(place)), incarnation: head[1], votes: votes, info: Array(bytes.prefix(count)))
-    }
 }

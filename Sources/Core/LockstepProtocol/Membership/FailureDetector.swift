@@ -213,11 +213,14 @@ package struct MembershipSettings: Hashable, Sendable {
     package var backoff: Int64
     /// The additional time that a newly connected peer may be silent: it may not have begun yet.
     package var grace: Int64
+    /// The time after which a leader gives up a view for which no successor can be proposed.
+    package var blockedTimeout: Int64
 
     /// The time that a peer may be silent if it only lacks a processor.
     var starvationMax: Int64 { 20 * timeout }
-    /// The time for which a leader waits while members disagree on which of them is silent.
-    var disputeTimeout: Int64 { 5 * timeout }
+    /// The time for which a leader waits while members disagree on which of them is silent. A member that has failed has fallen
+    /// silent to all members by then, and so has a member whose link drops the probes.
+    var disputeTimeout: Int64 { timeout + timeout / 2 }
     /// The time for which a dispute counts against its two members.
     var disputeMemory: Int64 { 100 * timeout }
     /// The duration of a lease by its holder's clock, chosen so that the lease is over, and the grant as well, when the
@@ -226,7 +229,7 @@ package struct MembershipSettings: Hashable, Sendable {
 
     /// Returns the length of a grant by the grantor's clock, which allows clock rates to differ by a tenth. The holder
     /// counts its lease by its own timeout, which may be longer than the grantor's.
-    func grantTerm(forTimeout holderTimeout: Int64) -> Int64 {
+    package func grantTerm(forTimeout holderTimeout: Int64) -> Int64 {
         var longer = self
         longer.timeout = max(timeout, min(holderTimeout, Self.timeoutMax))
         return longer.leaseTerm + longer.leaseTerm / 10
@@ -253,5 +256,6 @@ package struct MembershipSettings: Hashable, Sendable {
         self.heartbeatInterval = heartbeatInterval
         self.backoff = backoff
         self.grace = grace
+        blockedTimeout = 50 * timeout
     }
 }

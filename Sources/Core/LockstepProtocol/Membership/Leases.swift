@@ -21,6 +21,8 @@ struct Leases {
         let incarnation: UInt64
         /// The time at which this node sent the latest heartbeat that the peer has granted.
         var taken: Int64?
+        /// The time at which this node sent the latest heartbeat for which the peer has confirmed this node's holds.
+        var confirmed: Int64?
         /// The latest heartbeat of the peer that this node has granted, and when, at the latest.
         var givenBeat: UInt64 = 0
         var given: Int64?
@@ -42,17 +44,23 @@ struct Leases {
 
     mutating func noteBeat(_ beat: UInt64) {
         beats.append((beat, now))
-        beats.removeAll { $0.at < now - settings.leaseTerm }
+        beats.removeAll { $0.at < now - settings.timeout }
     }
 
-    /// Returns the time at which this node sent a heartbeat; nil if that was more than a lease's term ago.
+    /// Returns the time at which this node sent a heartbeat; nil if that was more than a timeout ago.
     func time(ofBeat beat: UInt64) -> Int64? { beats.last { $0.beat == beat }?.at }
 
-    /// Records that a peer's row echoes a heartbeat and grants it.
-    mutating func noteTaken(_ beat: UInt64, from member: MemberRecord) {
-        guard let sent = time(ofBeat: beat) else { return }
-        change(member) { $0.taken = sent }
+    /// Records the promises in a peer's echo of a heartbeat.
+    mutating func noteTaken(_ echo: Echo, from member: MemberRecord) {
+        guard let sent = time(ofBeat: echo.beat) else { return }
+        change(member) { grants in
+            if echo.isGrant { grants.taken = sent }
+            if echo.confirmsHolds { grants.confirmed = sent }
+        }
     }
+
+    /// Returns the last time for which a member has confirmed this node's holds; `.min` if it never has.
+    func confirmed(by member: MemberRecord) -> Int64 { grants(of: member)?.confirmed ?? .min }
 
     /// Returns the end of the lease granted by all `members` other than `holder`.
     func end(grantedBy members: [MemberRecord], besides holder: MemberRecord) -> Int64 {
@@ -100,16 +108,18 @@ struct Echo {
     /// The heartbeat, 0 if there was none.
     let beat: UInt64
     let isGrant: Bool
+    /// True if the echoing member has accepted no view without the sender of the heartbeat.
+    let confirmsHolds: Bool
 
-    init(_ beat: UInt64, isGrant: Bool) {
+    init(_ beat: UInt64, isGrant: Bool, confirmsHolds: Bool = false) {
         self.beat = beat
         self.isGrant = isGrant
+        self.confirmsHolds = confirmsHolds
     }
 
     init(word: UInt64) {
-        beat = word >> 1
-        isGrant = word & 1 == 1
+        self.init(word >> 2, isGrant: word & 1 != 0, confirmsHolds: word & 2 != 0)
     }
 
-    var word: UInt64 { beat << 1 | (isGrant ? 1 : 0) }
+    var word: UInt64 { beat << 2 | (confirmsHolds ? 2 : 0) | (isGrant ? 1 : 0) }
 }

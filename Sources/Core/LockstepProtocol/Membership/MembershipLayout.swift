@@ -60,14 +60,15 @@ package struct MembershipLayout: Hashable, Sendable {
     package var pulse: Range<Int> { start..<diskPressure + 8 }
 
     var record: CheckedBlock {
-        CheckedBlock(start: pulse.upperBound, capacity: 3 + (MemberRecord.infoMax + 7) / 8)
+        CheckedBlock(start: pulse.upperBound, capacity: MemberRecord.wordsMax)
     }
 
     // MARK: - Fields of a view
 
     private var slotStart: Int { (record.range.upperBound + 63) & ~63 }
     private var slotSize: Int {
-        (64 + CheckedBlock.size(capacity: reportCapacity) + 3 * CheckedBlock.size(capacity: capacity) + 63) & ~63
+        let blocks = CheckedBlock.size(capacity: reportCapacity) + 3 * CheckedBlock.size(capacity: capacity)
+        return (MembershipSlotLayout.headSize + blocks + 63) & ~63
     }
 
     func slot(_ view: UInt64) -> MembershipSlotLayout {
@@ -94,8 +95,11 @@ struct MembershipSlotLayout {
     var holding: Int { start + 48 }
     /// 1 when this node has wedged with ``WedgeReport/lacksGroups``.
     var lacking: Int { start + 56 }
+    /// 1 when this node has recorded the proposed voters of the view.
+    var recorded: Int { start + 64 }
 
-    var head: Range<Int> { start..<start + 64 }
+    static let headSize = 72
+    var head: Range<Int> { start..<start + Self.headSize }
     var acceptance: Range<Int> { accepted..<accepted + 8 }
 
     var report: CheckedBlock { CheckedBlock(start: head.upperBound, capacity: reportCapacity) }

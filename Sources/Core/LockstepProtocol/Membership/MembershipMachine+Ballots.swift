@@ -13,7 +13,7 @@ extension MembershipMachine {
 
     /// Returns true if a member votes, is heard by this member, and hears a majority.
     private func mayLead(_ member: MemberRecord) -> Bool {
-        guard member.votes, hears(member), let row = row(of: member) else { return false }
+        guard view.votes(member), hears(member), let row = row(of: member) else { return false }
         let suspects = suspects(of: member)
         return isMajority(besides: row.dead) { !suspects.contains($0.peer) }
     }
@@ -33,15 +33,25 @@ extension MembershipMachine {
 
     /// Takes a ballot for this member, and proposes in it when every member that is heard has promised it.
     mutating func lead() -> Bool {
+        let blockedSince = ballots.blockedSince.take()
         guard leader == rank else { return false }
         let promised = ownSlot.promised
         guard view.owner(of: promised) == rank else { return outbid(promised) }
         guard ownSlot.accepted != promised, let followers = followers(in: promised) else { return false }
         let found = adoptable(from: followers)
         if found == nil, mayBeReconciled(followers) { return false }
-        guard let decision = found ?? fresh(from: followers) else { return false }
+        guard let decision = found ?? fresh(from: followers) else { return noteBlocked(since: blockedSince) }
         write(decision, promised)
         return true
+    }
+
+    /// Gives up a view of several hosts that has a majority and no possible successor, so that the nodes can found a new cluster.
+    /// That happens if the only replicas of a group are silent, or if the members that reach each other are no majority.
+    private mutating func noteBlocked(since earlier: Int64?) -> Bool {
+        let since = earlier ?? detector.awake
+        ballots.blockedSince = since
+        guard view.voters != nil, detector.awake - since >= settings.blockedTimeout else { return false }
+        return end(.abandoned(view: view.number))
     }
 
     /// Takes a higher ballot, at once the first time, and later after waiting for longer than a ballot takes, so that
@@ -77,6 +87,7 @@ extension MembershipMachine {
     private mutating func write(_ decision: Decision, _ ballot: UInt64) {
         own.write(proposal: decision.words, ballot, of: view.number, besideTheLast: rules.contains(.halfWritten))
         own.write(ballot, at: \.accepted, of: view.number)
+        ballots.acceptedSurvivors = decision.survivors
     }
 
     /// Accepts the proposal of a ballot's owner, unless a higher ballot was promised.

@@ -8,10 +8,10 @@ extension MembershipMachine {
         return detector.awake - wedgedAt >= settings.disputeTimeout
     }
 
-    /// True in the second timeout of a view change. Nearly all changes end earlier, and a dispute is decided later.
+    /// True in the first timeout of a view change. Nearly all changes end before the next heartbeat, which carries the probe.
     var isProbingLinks: Bool {
         guard let wedgedAt = ballots.wedgedAt else { return false }
-        return (settings.timeout..<2 * settings.timeout).contains(detector.awake - wedgedAt)
+        return detector.awake - wedgedAt < settings.timeout
     }
 
     /// Pushes a part of the row again that fills several packets. A member whose link drops large packets then falls silent to all
@@ -61,11 +61,11 @@ extension MembershipMachine {
         return view.members.filter { taken.contains($0) }
     }
 
-    /// Sorts voters before readers, and then by the number of opponents. A tie goes against a member that lacks groups,
+    /// Sorts voters before other members, and then by the number of opponents. A tie goes against a member that lacks groups,
     /// which cannot serve alone, then against the first rank, and then against the higher rank.
     private func inOrderOfPreference(_ followers: [MemberRecord]) -> [MemberRecord] {
         func blame(_ member: MemberRecord) -> (role: Int, opponents: Int, lack: Int, rank: Int) {
-            let role = member.votes ? 0 : 1
+            let role = view.votes(member) ? 0 : 1
             let rank = view.rank(of: member) ?? 0
             guard rules.contains(.arbiter) else { return (role, member == me ? 0 : 1, 0, rank) }
             let lack = slot(of: member)?.lacksGroups == true ? 1 : 0

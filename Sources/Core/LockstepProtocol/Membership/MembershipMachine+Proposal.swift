@@ -5,12 +5,16 @@ extension MembershipMachine {
     /// True if the leader has reason to change a view in which no member is missing.
     var wantsChange: Bool {
         isChangeWanted || !leavers(among: view.members).isEmpty || !newcomers(besides: view.members).isEmpty
+            || nextVoters(for: view.members) != nil
     }
 
-    /// True if this member leaves, and no view can begin without it: it alone votes, and has accepted nothing.
-    var isLastToLeave: Bool {
-        role == .member && own.reader.isLeaving && ownSlot.accepted == 0
-            && view.members.allSatisfy { $0.votes == ($0 == me) } && leavers(among: view.members).isEmpty
+    /// True if this member leaves, and no view can begin without it. Between hosts the other members then lack a majority. On one
+    /// host this member alone votes, and has accepted nothing.
+    var leavesWithoutView: Bool {
+        guard role == .member, own.reader.isLeaving else { return false }
+        guard view.voters == nil else { return !view.isMajority { $0 != me } }
+        return !hasAccepted && view.members.allSatisfy { view.votes($0) == ($0 == me) }
+            && leavers(among: view.members).isEmpty
     }
 
     /// Returns a new proposal; nil if it would lack a majority or a member with the state, or if a member that is left
@@ -40,6 +44,9 @@ extension MembershipMachine {
             survivors: peers, leavers: leavers, holders: PeerSet(holders(survivors)), dead: dead.subtracting(peers),
             time: hostTime, trims: trims(of: peers, receivedAtWedge))
         if let demoted { decision.slow = PeerSet([demoted.peer]).subtracting(peers) }
+        decision.voters = nextVoters(for: survivors)
+        // The room for newcomers is counted over the present voters.
+        guard decision.voters == nil else { return decision }
         for newcomer in newcomers(besides: survivors) {
             decision.newcomers.append(newcomer)
             if decision.words.count > layout.capacity { decision.newcomers.removeLast() }
@@ -47,14 +54,33 @@ extension MembershipMachine {
         return decision
     }
 
+    // MARK: - Voters
+
+    /// Returns the next step in a change of the voters, if these survivors can take it.
+    private func nextVoters(for survivors: [MemberRecord]) -> Voters? {
+        guard let voters = view.voters else { return nil }
+        if voters.isChanging {
+            let isRecorded = view.isMajority { slot(of: $0)?.hasRecordedVoters == true }
+            return isRecorded || !rules.contains(.record) ? voters.established() : nil
+        }
+        guard let wantedVoters else { return nil }
+        let next = voters.proposing(wantedVoters)
+        // A member without the state must not become a voter, because a majority could then consist of such members.
+        let addresses = Set(survivors.compactMap(\.voter?.address))
+        return survivors.allSatisfy({ holds($0) }) && next.isMajority(addresses) ? next : nil
+    }
+
     // MARK: - Survivors
 
-    /// Returns the members that leave voluntarily and are heard. If no voter would stay, the leader stays until the
-    /// others have left.
+    /// Returns the members that leave voluntarily and are heard, as far as the rest can go on. The leader leaves last.
     private func leavers(among members: [MemberRecord]) -> PeerSet {
-        let leavers = members.reduce(into: PeerSet()) { if row(of: $1)?.isLeaving == true { $0.insert($1.peer) } }
-        let hasHeirs = leavers.isEmpty || members.contains { $0.votes && !leavers.contains($0.peer) }
-        return hasHeirs ? leavers : leavers.subtracting(PeerSet([me.peer]))
+        var leavers = PeerSet()
+        for member in members.reversed() where row(of: member)?.isLeaving == true {
+            let rest = members.filter { $0 != member && !leavers.contains($0.peer) }
+            let goesOn = view.voters == nil ? rest.contains { view.votes($0) } : view.isMajority(rest.contains)
+            if goesOn { leavers.insert(member.peer) }
+        }
+        return leavers
     }
 
     /// Returns the leavers that must stay because their group has a missing member and no survivor. The missing member
@@ -81,11 +107,11 @@ extension MembershipMachine {
         var room = surplus(of: survivors)
         var all = survivors
         for peer in others {
-            guard let newcomer = row(at: peer)?.newcomer, room > 0 || !newcomer.votes, hears(newcomer),
-                all.allSatisfy({ areConnected($0, newcomer) })
+            guard let newcomer = row(at: peer)?.newcomer, room > 0 || !view.votes(newcomer), hears(newcomer),
+                all.allSatisfy({ areConnected($0, newcomer) && !$0.sharesAddress(with: newcomer) })
             else { continue }
             all.append(newcomer)
-            if newcomer.votes { room -= 1 }
+            if view.votes(newcomer) { room -= 1 }
         }
         return Array(all.dropFirst(survivors.count))
     }
@@ -128,7 +154,7 @@ extension MembershipMachine {
 
     /// Returns the number of voters that have the state of the view, minus the number that do not.
     func surplus(of members: [MemberRecord]) -> Int {
-        let voters = members.filter(\.votes)
+        let voters = members.filter { view.votes($0) }
         return 2 * holders(voters).count - voters.count
     }
 

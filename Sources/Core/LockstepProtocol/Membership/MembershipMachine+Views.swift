@@ -33,6 +33,7 @@ extension MembershipMachine {
         ballots = Ballots()
         hasFormed = false
         isChangeWanted = false
+        wantedVoters = nil
         awaitedHolders = PeerSet()
         hasLostData = rules.contains(.channel) && next.members.contains { $0 != me && !detector.isConnected($0) }
         own.write(Complaints())
@@ -66,14 +67,14 @@ extension MembershipMachine {
 
     package var isOut: Bool { if case .out = role { true } else { false } }
 
-    /// Rule 2: true if this member hears a majority of its view.
+    /// Rule 2: true if this member hears a majority of the voters.
     package var hasMajority: Bool {
         !rules.contains(.stop) || isMajority(besides: dead) { !suspects.contains($0.peer) }
     }
 
     var rank: Int { view.rank(of: me) ?? view.members.count }
 
-    /// Returns true if more than half of all members match, or of the members not in `dead`. A caller that leaves out
+    /// Returns true if more than half of the voters match or, on one host, of the voters not in `dead`. A caller that leaves out
     /// the dead must read their rows, which no longer change.
     func isMajority(besides dead: PeerSet, _ isLikeThis: (MemberRecord) -> Bool) -> Bool {
         isMajority(isLikeThis) || !dead.isEmpty && view.isMajority(besides: dead, isLikeThis)

@@ -3,7 +3,7 @@ import LockstepFabric
 /// One node's part in the agreement on views: quorum epochs.
 ///
 /// Members that suspect a peer, or want a change, **wedge** the view: they freeze their received positions. Then they
-/// take one decision, on the next members and on the trims together, by ballots and a majority of the view: Paxos, once
+/// take one decision, on the next members and on the trims together, by ballots and a majority of the voters: Paxos, once
 /// an epoch, over rows that one node writes and the others read. `docs/internals/membership.md` has the rules.
 ///
 /// The machine is a plain, noncopyable value: it does no I/O, owns no thread and reads no clock. The host calls
@@ -43,6 +43,8 @@ package struct MembershipMachine: ~Copyable {
     var phase = Phase.installing
     var detector: FailureDetector
     var leases: Leases
+    /// The last time at which no view without this member can have been decided, by the clock of ``step(now:)``.
+    var confirmedAt: Int64
     /// The time, by the clock of ``step(now:)``, until which a leader awaits the leases of members it will leave out.
     var grantsEnd: Int64?
     /// Silent members that this leader waits for, because only they have the state of some group.
@@ -61,6 +63,8 @@ package struct MembershipMachine: ~Copyable {
     var firstHolders = PeerSet()
     /// True if the next view has something to change that is neither a member nor a newcomer.
     var isChangeWanted = false
+    /// The voters that an operator has asked for in this view.
+    var wantedVoters: [Voter]?
     /// The host's time, which this node copies into its proposals without interpreting it.
     package var hostTime: UInt64 = 0
     /// The host's wall clock, which heartbeats carry unless it is 0. The other members read it with ``wallClock(of:)``.
@@ -81,6 +85,10 @@ package struct MembershipMachine: ~Copyable {
         var accusedSince: Int64?
         /// The time since which this member has been wedged and has heard a majority.
         var wedgedAt: Int64?
+        /// The time since which this leader has had its followers, and nothing to propose.
+        var blockedSince: Int64?
+        /// The survivors of the last proposal that this member has accepted.
+        var acceptedSurvivors: PeerSet?
     }
 
     /// Creates the machine of a member of the first view, or of a learner that follows from `view` on.
@@ -97,6 +105,7 @@ package struct MembershipMachine: ~Copyable {
         role = view.rank(of: me) == nil ? .learner : .member
         detector = FailureDetector(me: me.peer, settings: settings, rules: rules, now: now)
         leases = Leases(settings: settings, now: now)
+        confirmedAt = now
         own = OwnMembershipRow(layout: self.layout, region: region, publishesAhead: rules.contains(.ahead))
         own.write(UInt64(settings.timeout), at: layout.timeout)
         own.write(me.incarnation, at: layout.incarnation)
@@ -158,8 +167,26 @@ package struct MembershipMachine: ~Copyable {
         if number == view.number { isChangeWanted = true }
     }
 
+    /// Notes that an operator wants other voters. The wish ends with the view, so the host repeats it until it is fulfilled.
+    package mutating func noteWanted(_ voters: [Voter], in number: UInt64) {
+        if number == view.number, !voters.isEmpty { wantedVoters = voters }
+    }
+
+    /// Notes that the voters of a view would outlast a crash of this node, as far as anything on the node does.
+    package mutating func noteVotersRecorded(in number: UInt64) {
+        guard role == .member, number == view.number, view.voters?.isChanging == true else { return }
+        own.write(1, at: \.recorded, of: number)
+    }
+
+    /// True if this member has accepted a proposal for the next view, which other members may therefore have decided.
+    package var hasAccepted: Bool { ballots.acceptedSurvivors != nil }
+
     /// Notes that this member wants to leave, or to stay after all.
-    package mutating func noteLeaving(_ isLeaving: Bool) { own.write(isLeaving ? 1 : 0, at: layout.leaving) }
+    package mutating func noteLeaving(_ isLeaving: Bool) {
+        if isLeaving != self.isLeaving { own.write(isLeaving ? 1 : 0, at: layout.leaving) }
+    }
+
+    package var isLeaving: Bool { own.reader.isLeaving }
 
     /// Notes that all groups of the view are frozen, and publishes the report.
     package mutating func noteWedged(_ report: WedgeReport) {
@@ -219,6 +246,7 @@ package struct MembershipMachine: ~Copyable {
         observe()
         if detector.isBeatDue() { beat() }
         while advance() { observe() }
+        confirmHolds()
         // A view that has just begun makes a heartbeat due.
         if !isOut, detector.isBeatDue() { beat() }
         return takeEffects()
@@ -245,7 +273,7 @@ package struct MembershipMachine: ~Copyable {
         if let later, role == .member { return end(.forgotten(view: later)) }
         if let decision = publishedDecision() { return settle(decision) }
         if let later { return end(.forgotten(view: later)) }
-        if isLastToLeave { return end(.left) }
+        if leavesWithoutView { return end(.left) }
         // Rule 9: a learner follows the decisions, view after view, until one includes it.
         guard role == .member else { return false }
         switch phase {
@@ -276,7 +304,7 @@ package struct MembershipMachine: ~Copyable {
             let heartbeat = detector.row(at: peer)?.heartbeat ?? 0
             let grantee = grants(peer)
             if let grantee { leases.give(heartbeat, to: grantee) }
-            let echo = Echo(heartbeat, isGrant: grantee != nil)
+            let echo = Echo(heartbeat, isGrant: grantee != nil, confirmsHolds: confirmsHolds(of: peer))
             own.write(echo.word, at: layout.echo(of: peer))
         }
     }

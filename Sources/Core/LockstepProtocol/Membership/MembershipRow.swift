@@ -49,6 +49,7 @@ struct MembershipSlot {
     var isInstalled: Bool { count(layout.installed) == 1 }
     var isHolding: Bool { count(layout.holding) == 1 }
     var lacksGroups: Bool { count(layout.lacking) == 1 }
+    var hasRecordedVoters: Bool { count(layout.recorded) == 1 }
     var isWedged: Bool { count(layout.wedged) == 1 }
     var promised: UInt64 { count(layout.promised) }
     var accepted: UInt64 { count(layout.accepted) }

@@ -30,7 +30,7 @@ struct CoordinationBench {
         self.members = members
         self.clients = clients
         self.seconds = seconds
-        let own = try await node.coordination(Coordination.Options(on: node))
+        let own = try await node.coordination(Coordination.Options())
         try await own.barrier("hosted", parties: members).wait()
         let client = asClient ? try await Self.connect(to: node) : nil
         self.client = client

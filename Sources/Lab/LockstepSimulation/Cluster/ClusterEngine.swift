@@ -34,12 +34,12 @@ final class ClusterEngine: @unchecked Sendable {
     }
 
     /// Makes a node that has not begun.
-    static func makeMember(_ record: MemberRecord, in world: ClusterWorld) -> SimulatedMember {
+    static func makeMember(_ record: MemberRecord, in world: ClusterWorld, retained: RetainedState) -> SimulatedMember {
         do {
             let member = try SimulatedMember(
                 record, at: stamp(world.clock.now), callTimeout: ClusterWorld.stamp(world.scenario.callTimeout),
                 rules: world.rules, sharesMemory: world.sharesMemory, storage: world.disks?.storage(for: record),
-                lagLimits: world.scenario.lagLimits ?? LagLimits())
+                lagLimits: world.scenario.lagLimits ?? LagLimits(), retained: retained)
             member.hasRejoined = { [unowned world] in world.processes[$0]?.formerIncarnation != nil }
             if world.movesDirectories { member.nameOfMember = { "\($0.peer.index)#\($0.incarnation)" } }
             return member
@@ -117,6 +117,8 @@ final class ClusterEngine: @unchecked Sendable {
         member.noteLease(until: end == .max || end == .min ? end : Self.stamp(end))
     }
 
+    func confirmHolds(at time: Int64) { member.pollers.holds.confirm(at: time == .max ? time : Self.stamp(time)) }
+
     func noteNoMajority() {
         enter()
         member.noteNoMajority()
@@ -139,7 +141,7 @@ final class ClusterEngine: @unchecked Sendable {
         guard fabric != nil else { return }
         if exclusion != .left { process.history.noteLeftOut(process.record) }
         enter()
-        member.end(exclusion)
+        member.end(exclusion, hasAccepted: process.machine?.hasAccepted != false)
         for _ in 0..<100 { turn() }
     }
 

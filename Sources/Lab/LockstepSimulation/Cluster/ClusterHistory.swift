@@ -56,7 +56,7 @@ package struct ClusterHistory {
     /// - Parameter last: The last view that the member knows.
     mutating func note(_ exclusion: Exclusion, of member: MemberRecord, in last: UInt64) throws(Violation) {
         switch exclusion {
-        case .left: break
+        case .left, .abandoned: break
         case .replaced(let number), .demoted(let number):
             exclusions[number, default: []].insert(member)
             if let view = views[number] { try check(member, isNotIn: view) }

@@ -43,6 +43,7 @@ extension ClusterProcess {
         try world.checkInstallation?(installation)
         for member in view.members { world.process(member).engine.noteHoldings(in: view.number) }
         isFormed = false
+        record(votersOf: view)
         engine.install(installation)
     }
 }

@@ -29,6 +29,7 @@ final class ClusterProcess {
     private var nextTurn = Int64.max
     /// The number of pushes until this process dies.
     private var pushesLeft: Int?
+    private var wantsToLeave = false
     /// The failure that starts when the process wedges a view: after `pushes` it is cut off for a time, or dies.
     private var failureInChange: (pushes: Int, cutOff: Int64?)?
     private var cutOff: Int64?
@@ -54,18 +55,21 @@ final class ClusterProcess {
         case installed(view: UInt64)
         case restored(group: Int, view: UInt64)
         case changeWanted(view: UInt64)
+        case votersWanted([Voter], view: UInt64)
+        case votersRecorded(view: UInt64)
         case complaint(of: Peer)
         /// The members no longer keep this learner out.
         case admitted
         case message(SimulatedMember.Message, from: ClusterProcess)
     }
 
-    init(index: Int, incarnation: UInt64, world: ClusterWorld) {
+    init(index: Int, incarnation: UInt64, world: ClusterWorld, retained: RetainedState) {
         self.index = index
         self.world = world
-        let votes = !world.scenario.readers.contains(index)
-        record = MemberRecord(peer: Peer(index), incarnation: incarnation, votes: votes)
-        member = ClusterEngine.makeMember(record, in: world)
+        let mayVote = !world.scenario.readers.contains(index)
+        let voter = mayVote && !world.sharesMemory ? SimulatedMember.voter(of: Peer(index)) : nil
+        record = MemberRecord(peer: Peer(index), incarnation: incarnation, mayVote: mayVote, voter: voter)
+        member = ClusterEngine.makeMember(record, in: world, retained: retained)
         memory = SimulatedMemory(member.memory, of: member)
     }
 
@@ -75,6 +79,9 @@ final class ClusterProcess {
     var isMember: Bool { isAlive && machine?.role == .member }
 
     var view: MembershipView? { machine?.view }
+
+    /// The end of the member's lease, by its own clock.
+    var leaseEnd: Int64 { machine?.leaseEnd ?? .min }
 
     /// The ``formerIncarnation`` of the node's next incarnation.
     var incarnationToRejoinAfter: UInt64? {
@@ -97,6 +104,7 @@ final class ClusterProcess {
             settings: world.scenario.settings,
             rules: world.rules, now: now)
         if machine?.role == .member {
+            record(votersOf: view)
             engine.begin(view, hasCatalogue: true)
         } else if world.scenario.lagLimits != nil {
             engine.awaitAdmission()
@@ -109,6 +117,13 @@ final class ClusterProcess {
     func tell(_ event: Inbox) {
         inbox.append(event)
         wake()
+    }
+
+    /// Keeps the voters of a view in memory, and writes them to the node's disk if it has one.
+    func record(votersOf view: MembershipView) {
+        guard let voters = view.voters, let seeds = world.seeds else { return }
+        member.pollers.retained.voters = voters
+        seeds.record(voters, of: self) { [unowned self] in tell(.votersRecorded(view: view.number)) }
     }
 
     /// Breaks reference cycles.
@@ -269,9 +284,12 @@ final class ClusterProcess {
         inbox = []
         noteStarved()
         reportLags()
+        engine.enter()
+        machine?.noteLeaving(wantsToLeave && member.pollers.holds.revoke())
         machine?.hostTime = UInt64(ClusterWorld.stamp(now))
         let effects = machine?.step(now: now) ?? []
         if let end = machine?.leaseEnd { engine.noteLease(until: end) }
+        if let time = machine?.holdsConfirmedAt { engine.confirmHolds(at: time) }
         for effect in effects where isAlive { try perform(effect) }
         if let report = machine?.takeReport() { note("reports \(report.text)") }
         guard isAlive, let deadline = machine?.deadline else { return }
@@ -299,7 +317,7 @@ final class ClusterProcess {
             bury(other)
             machine?.noteDead(other.record.peer, incarnation: other.record.incarnation)
         case .leave(let isLeaving):
-            if machine?.role == .member { machine?.noteLeaving(isLeaving) }
+            if machine?.role == .member { wantsToLeave = isLeaving }
         case .wedged(let report):
             let holders = report.holders.map { "; only \($0.known.map(\.index)) have group \($0.group)" }
             note("has wedged at \(report.receivedAtWedge.map(\.position))\(holders.joined())")
@@ -316,6 +334,8 @@ final class ClusterProcess {
         case .admitted:
             if machine?.role == .learner { machine?.noteReady() }
         case .changeWanted(let view): machine?.noteChangeWanted(in: view)
+        case .votersWanted(let voters, let view): machine?.noteWanted(voters, in: view)
+        case .votersRecorded(let view): machine?.noteVotersRecorded(in: view)
         case .message(let message, let other): engine.take(message, from: other)
         }
     }

@@ -194,7 +194,7 @@ extension ClusterWorld {
                 states.contains(where: \.hasCatalogue) && states.allSatisfy { $0.known.isSubset(of: held) }
             // The leader of the change has to vote, and to know of the deaths itself.
             let canGoOn = rest.contains { process in
-                process.record.votes
+                view.votes(process.record)
                     && view.isMajority(besides: dead(of: view, knownTo: process)) { member in
                         rest.contains { $0.record == member }
                     }

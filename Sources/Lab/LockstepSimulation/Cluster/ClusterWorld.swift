@@ -111,16 +111,23 @@ final class ClusterWorld {
         let founders = (0..<scenario.founderCount).map { start($0) }
         guard seeds == nil else { return workload.begin(in: self) }
         connectAll()
-        let view = MembershipView(number: 1, members: founders.map(\.record))
+        let view = MembershipView(number: 1, members: founders.map(\.record), voters: firstVoters(founders))
         check { try founders[0].history.note(view, by: "the founders") }
         for founder in founders { founder.begin(in: view) }
         workload.begin(in: self)
     }
 
+    /// Returns the voters of a world without seeds: its founders, unless they are on one host.
+    private func firstVoters(_ founders: [ClusterProcess]) -> Voters? {
+        sharesMemory ? nil : Voters(seeds: founders.compactMap(\.record.voter?.address))
+    }
+
     @discardableResult
     func start(_ index: Int) -> ClusterProcess {
+        let rejoining = nodes[index].flatMap { $0.isExcluded && seeds != nil ? $0 : nil }
         let process = ClusterProcess(
-            index: index, incarnation: scenario.firstIncarnation + UInt64(processes.count), world: self)
+            index: index, incarnation: scenario.firstIncarnation + UInt64(processes.count), world: self,
+            retained: rejoining?.engine.member.pollers.retained ?? RetainedState())
         if seeds != nil { process.cluster = nil }
         process.formerIncarnation = nodes[index]?.incarnationToRejoinAfter
         nodes[index] = process

@@ -1,5 +1,6 @@
 import Lockstep
 import LockstepCoordination
+import LockstepProtocol
 
 /// A member whose users take part in coordination.
 ///
@@ -7,7 +8,7 @@ import LockstepCoordination
 final class CoordinationProgram: Program, @unchecked Sendable {
     private unowned let engine: ClusterEngine
     private let workload: CoordinationWorkload
-    private var party: CoordinationParty?
+    private(set) var party: CoordinationParty?
 
     init(_ engine: ClusterEngine, _ workload: CoordinationWorkload) {
         self.engine = engine
@@ -20,12 +21,16 @@ final class CoordinationProgram: Program, @unchecked Sendable {
         let scenario = workload.scenario
         let injectedBug = workload.injectedBug
         let grace = Duration.nanoseconds(ClusterWorld.stamp(scenario.grace))
-        var options = GroupOptions()
+        var options = GroupOptions(durability: engine.process.world.disks == nil ? .inMemory : .everyMember)
         options.changesKept = scenario.changesKept
+        let session = Duration.nanoseconds(ClusterWorld.stamp(scenario.sessionTimeout))
+        // A world without seeds has only one cluster.
+        let waitsOut = engine.process.world.seeds != nil && engine.process.world.rules.contains(.waitOut)
         do {
             let coordination = try await Coordination(
-                on: engine.member, grace: injectedBug == .noGrace ? .zero : grace,
-                holdTimeout: injectedBug == .untold ? .seconds(3600) : grace * 4 / 5, options)
+                on: engine.member, in: nil, grace: injectedBug == .noGrace ? .zero : grace,
+                holdTimeout: injectedBug == .untold ? .seconds(3600) : grace * 4 / 5,
+                earlierHolds: .anywhere(longest: waitsOut ? max(grace, session) : .zero, sessionLimit: session), options)
             guard !engine.hasEnded else { return }
             let process = engine.process
             let party = CoordinationParty(process.name, coordination, workload) { process.isAlive && process.runs }

@@ -15,7 +15,7 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     unowned let world: ClusterWorld
     /// The processes that have users, including ended ones.
     private(set) var parties: [CoordinationParty] = []
-    private var clients: [CoordinationClient] = []
+    private(set) var clients: [CoordinationClient] = []
     private(set) var isClosing = false
 
     init(_ world: ClusterWorld, injectedBug: CoordinationBug?) {

@@ -67,6 +67,11 @@ final class HoldChecker {
         }
     }
 
+    /// The parties whose users rely on a hold now.
+    var holders: [CoordinationParty] {
+        holds.sorted { $0.key < $1.key }.flatMap(\.value).filter(\.lasts).map(\.party)
+    }
+
     /// Notes that all holds of a process may have passed to others.
     func noteLoss(of party: CoordinationParty, at now: Int64) {
         for hold in holds.values.joined() where hold.party === party && hold.endedAt == nil { noteLost(hold, at: now) }

@@ -22,7 +22,7 @@ struct DurableSetup: CustomStringConvertible {
         segmentBytes = random.pick([1024, 4096, 16384])
         options.snapshots.logBytes = random.pick([500, 4_000, 1 << 20])
         options.snapshots.retention = random.pick([.snapshots(1), .snapshots(2), .bytes(8_000), .everything])
-        options.shrinksBelowMajority = random.oneIn(5)
+        options.shrinksBelowMajority = random.oneIn(5) && isOneHost
         if replicas != nil { options.snapshots.formerHistoryLifetime = .nanoseconds(random.pick([1, 500, 8_000])) }
         if drifts {
             options.auditInterval = 1

@@ -13,31 +13,34 @@ package struct SimulatedDiscovery {
     /// The result of a step.
     package enum Event {
         /// A first view of these incarnations has begun. `cluster` identifies the cluster.
-        case founded(cluster: UInt64, members: [UInt64])
+        case founded(cluster: UInt64, members: [UInt64], voters: Voters)
         case found(cluster: UInt64)
-        /// This incarnation has to end, for a reason, and the node searches again.
-        case ends(String)
+        /// This incarnation has to end, for a reason, and the node searches again. A member leaves its view in this way.
+        case ends(String, (_ view: UInt64) -> Exclusion)
     }
 
     private var discovery: Discovery
-    private let pollers: Pollers
 
     /// Creates the discovery of a node that has just started. The first `seedCount` places are the seeds.
     package init(
-        of member: SimulatedMember, seedCount: Int, expected: Int, period: Int64, rules: Rules, now: Int64
+        of member: SimulatedMember, seedCount: Int, expected: Int, recorded: Voters?, settings: MembershipSettings,
+        period: Int64, rules: Rules, now: Int64
     ) {
-        pollers = member.pollers
         let hello = RendezvousHello(
-            cluster: SimulatedMember.cluster, expected: expected, node: Self.node(member.me),
-            votes: pollers.log?.votes ?? [])
-        let seeds = (0..<seedCount).map { SimulatedMember.address(of: Peer($0)) }
-        discovery = Discovery(hello, seeds: seeds, period: period, rules: rules, now: now)
+            cluster: SimulatedMember.cluster, expected: expected,
+            node: Self.node(member.me, hasRejoined: member.hasRejoined(member.me.incarnation)),
+            votes: member.pollers.log?.votes ?? [], seeds: (0..<seedCount).map { SimulatedMember.address(of: Peer($0)) },
+            recordedVoters: member.pollers.retained.voters ?? recorded)
+        discovery = Discovery(
+            hello, period: period, leaseTerm: settings.grantTerm(forTimeout: 0), rules: rules, now: now)
     }
 
-    private static func node(_ record: MemberRecord) -> MeshNode {
-        MeshNode(
+    private static func node(_ record: MemberRecord, hasRejoined: Bool = false) -> MeshNode {
+        var traits = NodeTraits(record.mayVote ? .member : .reader, NodeLabels())
+        traits.hasRejoined = hasRejoined
+        return MeshNode(
             name: SimulatedMember.name(of: record.peer), incarnation: record.incarnation, process: 0,
-            regionSize: SimulatedMember.regionSize, traits: NodeTraits(record.votes ? .member : .reader, NodeLabels()),
+            regionSize: SimulatedMember.regionSize, traits: traits,
             address: SimulatedMember.address(of: record.peer))
     }
 
@@ -46,24 +49,27 @@ package struct SimulatedDiscovery {
     /// A number that grows with each change of ``call``.
     package var number: UInt64 { discovery.presence.number }
 
+    /// Returns true if this node calls the node at a place.
+    package func calls(_ peer: Peer) -> Bool { discovery.callees.contains(SimulatedMember.address(of: peer).description) }
+
     package mutating func hear(_ call: Call, now: Int64) { discovery.hear(call.hello, call.presence, now: now) }
 
     package mutating func lose(_ incarnation: UInt64) { discovery.lose(incarnation) }
 
     /// Notes the view that this member has installed, and whether it hears a majority.
     package mutating func note(_ view: MembershipView, hasMajority: Bool) {
-        discovery.note(RunningCluster(view: view.number, members: view.members.map(Self.node)))
-        guard discovery.stage.report?.hasMajority != hasMajority else { return }
-        discovery.note(hasMajority: hasMajority, stake: pollers.stake)
+        discovery.note(RunningCluster(view: view.number, members: view.members.map { Self.node($0) }, voters: view.voters))
+        discovery.note(hasMajority: hasMajority)
     }
 
     package mutating func step(now: Int64, wallTime: Int64, connected: Set<UInt64>) -> Event? {
         guard let event = discovery.step(now: now, wallTime: wallTime, connected: connected) else { return nil }
         switch (event, discovery.stage) {
-        case (.founded(let members), .member(let report)):
-            return .founded(cluster: report.id.number, members: members.map(\.id))
+        case (.founded(let view), _):
+            return .founded(cluster: view.id.number, members: view.members.map(\.id), voters: view.voters)
         case (.found, .candidate(let id)): return .found(cluster: id.number)
-        default: return .ends("\(event)")
+        case (.leave(let departure), _): return .ends("\(event)", departure.exclusion)
+        default: return .ends("\(event)", { .forgotten(view: $0) })
         }
     }
 }

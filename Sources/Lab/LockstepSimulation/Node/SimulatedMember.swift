@@ -51,7 +51,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// The location of the membership's row in each region.
     package static let row = MembershipLayout(
-        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueGroup.ringSize, capacity: 64)
+        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueGroup.ringSize, capacity: 128)
     private static let bulkStart = row.start + (row.size + 63) & ~63
     /// Blocks so small that a call needs several, and waits for slots.
     private static let bulk = BulkLayout(start: bulkStart, peers: 16, buffers: 3, blockBytes: 512, window: 3)
@@ -67,7 +67,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// - Throws: If this process has no memory for it, or the directory cannot be opened.
     package init(
         _ me: MemberRecord, at time: Int64, callTimeout: Int64, rules: Rules, sharesMemory: Bool,
-        storage: SimulatedStorage? = nil, lagLimits: LagLimits = LagLimits()
+        storage: SimulatedStorage? = nil, lagLimits: LagLimits = LagLimits(), retained: RetainedState = RetainedState()
     ) throws {
         host = sharesMemory ? HostIdentity(value: 1) : .unshared
         process = SimulatedProcess(seed: me.incarnation)
@@ -84,7 +84,8 @@ package final class SimulatedMember: @unchecked Sendable {
         pollers = Pollers(
             region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules),
             bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16),
-            waitLimits: ViewWaitLimits(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits)
+            waitLimits: ViewWaitLimits(callTimeout: .nanoseconds(callTimeout)), lagLimits: lagLimits,
+            retained: retained)
         catalogueQueue = SendQueue(
             group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
             poller: pollers.first,
@@ -117,6 +118,9 @@ package final class SimulatedMember: @unchecked Sendable {
     /// Returns the name of a node, which all its incarnations share.
     static func name(of peer: Peer) -> String { "\(peer.index)" }
 
+    /// Returns the place among the voters that a node holds in all its incarnations.
+    static func voter(of peer: Peer) -> Voter { Voter(address: address(of: peer).description, name: name(of: peer)) }
+
     /// The node's own memory.
     package var memory: Region { region.region }
 
@@ -148,6 +152,9 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// True if every member that had the state of a group is gone.
     package func isLost(_ group: GroupID) -> Bool { loop?.catalogue.state.isLost(group) ?? false }
+
+    /// Returns true if the members have reported that a group may lack acknowledged updates.
+    func reportsLoss(of group: GroupID) -> Bool { loop?.catalogue.state.stateLoss(of: group) != nil }
 
     /// True if this node has the state of a group.
     package func has(_ group: GroupID) -> Bool { loop?.replicaState(of: group)?.hasState ?? false }
@@ -289,9 +296,10 @@ package final class SimulatedMember: @unchecked Sendable {
     package func noteNoMajority() { pollers.run { $0.failInFlight(.noMajority) } }
 
     /// Ends every group, and with it every call.
-    package func end(_ exclusion: Exclusion) {
+    package func end(_ exclusion: Exclusion, hasAccepted: Bool) {
         exchange.close()
-        pollers.runInOrder { $0.fail(LockstepError(exclusion), deliversTheRest: exclusion == .left) }
+        pollers.holds.revoke()
+        pollers.end(exclusion, because: LockstepError(exclusion), hasAccepted: hasAccepted)
         registry.leave(because: LockstepError(exclusion))
         calls.end(because: LockstepError(exclusion))
         clients?.loop.sockets.orders.give(.stop(isOrderly: true))
@@ -434,7 +442,7 @@ extension ClusterView {
     ) {
         func members(_ records: [MemberRecord], of view: MembershipView) -> [Member] {
             records.map { record in
-                var traits = NodeTraits(record.votes ? .member : .reader, NodeLabels())
+                var traits = NodeTraits(record.mayVote ? .member : .reader, NodeLabels())
                 traits.host = host
                 traits.hasRejoined = hasRejoined(record.incarnation)
                 return Member(
@@ -455,6 +463,7 @@ extension ClusterView {
                 slow: members(installation.slow, of: installation.previous))
         }
         self.init(
-            number: view.number, members: members(view.members, of: view), rank: view.rank(of: me) ?? 0, change: change)
+            number: view.number, members: members(view.members, of: view), rank: view.rank(of: me) ?? 0, change: change,
+            voters: view.voters)
     }
 }

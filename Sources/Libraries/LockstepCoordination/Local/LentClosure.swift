@@ -1,3 +1,5 @@
+import Synchronization
+
 /// A closure that a waiting caller lends to another task, so that the closure can be cancelled without its caller.
 ///
 /// The conformance is unchecked: the closure runs in the caller's isolation, and the caller does nothing until the task has ended.
@@ -10,15 +12,12 @@ final class LentClosure<Value>: @unchecked Sendable {
     private init(_ body: @escaping Body) { self.body = body }
 
     /// Runs a closure as a task that begins at once, and waits for its end. The task is cancelled with the caller.
-    ///
-    /// - Parameter didBegin: Receives the function that cancels the task.
     static func run(
-        _ body: Body, in isolation: isolated (any Actor)?, didBegin: (@escaping @Sendable () -> Void) -> Void
+        _ body: Body, in isolation: isolated (any Actor)?, cancelledBy cancellation: Cancellation
     ) async -> Result<Value, any Error> {
         await withoutActuallyEscaping(body) { body in
             let lent = LentClosure(body)
-            let task = Task.immediate { await lent.run(in: isolation) }
-            didBegin(task.cancel)
+            let task = Task.immediate { await lent.run(in: isolation, cancellation) }
             await withTaskCancellationHandler {
                 await task.value
             } onCancel: {
@@ -28,13 +27,41 @@ final class LentClosure<Value>: @unchecked Sendable {
         }
     }
 
-    private func run(in isolation: isolated (any Actor)?) async {
+    private func run(in isolation: isolated (any Actor)?, _ cancellation: Cancellation) async {
         // The task may keep this object after its end, and the closure must not outlive the call.
         guard let body = body.take() else { return }
+        cancellation.attachCurrentTask()
+        defer { cancellation.detach() }
         do {
             outcome = .success(try await body())
         } catch {
             outcome = .failure(error)
         }
     }
+}
+
+/// The means to cancel a task from its first instruction on. The handle of an immediate task exists only after its first suspension.
+///
+/// The conformance is unchecked: the lock keeps the task from ending while another thread cancels it.
+final class Cancellation: @unchecked Sendable {
+    private let lock = Mutex(())
+    private var task: UnsafeCurrentTask?
+    private var isCancelled = false
+
+    func cancel() {
+        lock.withLock { _ in
+            isCancelled = true
+            task?.cancel()
+        }
+    }
+
+    /// Lets ``cancel()`` reach the calling task, which must call ``detach()`` before it ends.
+    fileprivate func attachCurrentTask() {
+        lock.withLock { _ in
+            withUnsafeCurrentTask { task = $0 }
+            if isCancelled { task?.cancel() }
+        }
+    }
+
+    fileprivate func detach() { lock.withLock { _ in task = nil } }
 }

@@ -25,6 +25,12 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var tokenBase: UInt64 = 0
     /// The history that has set ``tokenBase``.
     private var tokenHistory: HistoryID?
+    /// False for coordination in memory: a new cluster does not know the holds that earlier clusters have granted.
+    private var knowsAllHolds: Bool
+    /// The history in which the holds of earlier clusters have ended.
+    private var openHistory: HistoryID?
+    /// The terms that the last member has declared; nil before the first member has.
+    private var terms: ClientTerms?
     private var gates: [String: Gate] = [:]
     private var gatherings: [String: Gathering] = [:]
     private var assemblies: [String: Assembly] = [:]
@@ -40,7 +46,14 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// The most due items that one update requeues, because all other updates wait meanwhile.
     private static let resumedMax = 64
 
+    init(actorSystem: LockstepSystem, isDurable: Bool) {
+        self.actorSystem = actorSystem
+        knowsAllHolds = isDurable
+    }
+
     // MARK: - Gates
+
+    private var isOpen: Bool { knowsAllHolds || openHistory == context.history }
 
     /// Admits the caller and returns its token, or queues it behind the waiting claims.
     distributed func enter(
@@ -79,7 +92,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Admits the next requests and notifies them, except `asking`. Returns true if `asking` was admitted.
     private func admit(_ key: String, except asking: Ticket? = nil) -> Bool {
         raiseTokenBaseIfNeeded()
-        let admitted = gates[key]?.admit(token: token).map(\.party) ?? []
+        let admitted = isOpen ? gates[key]?.admit(token: token).map(\.party) ?? [] : []
         let others = admitted.filter { $0.ticket != asking }
         tell(others, token: token)
         if key.hasPrefix(Election.prefix) { tellLeader(of: key) }
@@ -415,11 +428,23 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     // MARK: - Death
 
-    /// Records the grace of the calling member, which declares it before its first request.
-    distributed func declare(grace: Duration) {
+    /// Records the grace of the calling member, which declares it before its first request. Returns true if the gates are open.
+    ///
+    /// - Parameter opening: An incarnation that has seen the end of the holds of earlier clusters. The call may be sent by a later
+    ///   incarnation in a later cluster, and then opens nothing.
+    distributed func declare(grace: Duration, sessionLimit: Duration?, opening: UInt64?) -> Bool {
         graces[context.caller.incarnation] = grace
         self.grace = grace
+        terms = ClientTerms(sessionLimit: sessionLimit)
+        guard !isOpen, opening == context.caller.incarnation else { return isOpen }
+        openHistory = context.history
+        for key in gates.keys.sorted() { _ = admit(key) }
+        return true
     }
+
+    /// Returns the terms for clients; nil until a member has declared them.
+    @Query
+    distributed func clientTerms() -> ClientTerms? { knowsAllHolds ? ClientTerms(sessionLimit: nil) : terms }
 
     func viewChanged(_ view: GroupView) {
         defer { for member in view.gone { graces[member.incarnation] = nil } }
@@ -452,6 +477,13 @@ distributed actor Coordinator: ViewAware, ClientAware {
             handBack(of: key, isFailure: true, where: isGone)
         }
     }
+}
+
+/// The conditions under which a client may hold locks.
+@Wire
+struct ClientTerms: Codable, Sendable {
+    /// The longest session that a new cluster would wait out; nil if there is no limit.
+    let sessionLimit: Duration?
 }
 
 // The macro does not see the timer in an extension. So the limit of timers refuses no update of a queue, which only replaces one timer.

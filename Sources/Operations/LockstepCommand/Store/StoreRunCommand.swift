@@ -254,7 +254,7 @@ struct StoreRunCommand: AsyncParsableCommand {
         let deadline = ContinuousClock.now + node.configuration.joinTimeout
         while true {
             do {
-                _ = try await (node.collectives(), node.coordination(.init(on: node)), node.hostPipelines())
+                _ = try await (node.collectives(), node.coordination(), node.hostPipelines())
                 return
             } catch let error as LockstepError where error.code == .stateLost && .now < deadline {
                 let first = await node.views.first { _ in true }?.members.first { $0.role != .witness }

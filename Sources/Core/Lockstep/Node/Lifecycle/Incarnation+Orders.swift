@@ -2,14 +2,14 @@ import LockstepLog
 import Logging
 
 extension Incarnation {
-    /// Logs an operator's order with its author, and carries it out. For a drain, it only checks that this node may leave.
+    /// Logs an operator's order with its author, and carries it out. For a drain, it only takes this node out of the voters.
     func answer(_ order: AdminCommand, of author: String) async -> AdminCommand.Answer {
         let view = membership.view
         var metadata: Logger.Metadata = ["order": "\(order)", "author": "\(author)"]
         if order != .listMembers { logger.notice("an operator gives an order", metadata: metadata) }
         do {
             try await carryOut(order)
-            return AdminCommand.Answer(view, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
+            return AdminCommand.Answer(view, voters: membership.voters, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
         } catch {
             let reason = (error as? LockstepError)?.message ?? "\(error)"
             metadata["reason"] = "\(reason)"
@@ -20,10 +20,13 @@ extension Incarnation {
 
     private func carryOut(_ order: AdminCommand) async throws {
         let timeout = AdminCommand.timeout * 4 / 5
+        let view = membership.view
         switch order {
         case .forget(let names): try await membership.forget(names)
         case .acceptLoss(let group): try await acceptLoss(in: group)
-        case .drain(let isForced): if !isForced { try await checkDeparture(of: membership.view.me, handsOver: true) }
+        case .drain(let isForced):
+            if !isForced { try await checkDeparture(of: view.me, handsOver: true) }
+            try await membership.removeVoter(view.me.name, by: timeout.deadline)
         case .remove(let name, let isForced): try await remove(name, isForced: isForced)
         case .admit(let name): try await admit(name, by: timeout.deadline)
         case .revoke(let name, let isForced):

@@ -1,15 +1,19 @@
 import LockstepLog
+import LockstepProtocol
 
 extension Incarnation {
     /// Tells another member to leave at once, or retires a voter that has ended, and keeps it out, for `lockstep remove`.
     func remove(_ name: String, isForced: Bool) async throws {
         let view = membership.view
         let denial = try denialKeeper.change(.node(name), isDenied: true)
+        let deadline = (AdminCommand.timeout * 3 / 4).deadline
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
-            let isKnown = try await isForced ? true : hasVoter(name)
+            let isVoter = view.voters?.all.contains { $0.isCalled(name) } == true
+            let isKnown = try await isForced || isVoter ? true : hasVoter(name)
             if name != view.me.name, isKnown {
+                try await membership.removeVoter(name, by: deadline)
                 // A slow disk must not leave the node denied and still a voter.
-                async let settled = denialKeeper.settle(denial, by: (AdminCommand.timeout * 3 / 4).deadline)
+                async let settled = denialKeeper.settle(denial, by: deadline)
                 try await retire(name)
                 _ = try await settled
                 return
@@ -20,6 +24,11 @@ extension Incarnation {
             )
         }
         if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
+        if await membership.hasMajority { try await membership.checkRemoval(of: name) }
+        // A member that hangs would delay the change of the voters, so it leaves first unless the majority needs it. The command
+        // repeats its order afterwards.
+        let rest = view.members.filter { $0 != member }
+        if view.surplus(of: rest) < 0, await membership.hasMajority { try await membership.removeVoter(name, by: deadline) }
         try await membership.remove(member)
         // Not awaited: a member that hangs holds up the catalogue until it has left. The command repeats its order then.
         registry.pollers.first.run { loop in
@@ -28,12 +37,17 @@ extension Incarnation {
         }
     }
 
-    /// Lets a removed node join again, for `lockstep admit`.
+    /// Lets a removed node join again, or makes a member a voter, for `lockstep admit`.
     func admit(_ name: String, by deadline: Int64) async throws {
+        let view = membership.view
         guard denialKeeper.denials.denies(.node(name)) else {
+            if view.voters != nil, let member = view.members.first(where: { $0.name == name }) {
+                return try await membership.addVoter(member, by: deadline)
+            }
+            let advice = view.voters == nil ? "" : " To give a node a vote, start it first."
             throw LockstepError(
                 .invalidConfiguration,
-                "\"\(name)\" is not kept out. `lockstep credentials denied` lists the removed nodes.")
+                "\"\(name)\" is not kept out. `lockstep credentials denied` lists the removed nodes.\(advice)")
         }
         try await denialKeeper.settle(denialKeeper.change(.node(name), isDenied: false), by: deadline)
     }

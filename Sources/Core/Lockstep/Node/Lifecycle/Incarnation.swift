@@ -46,9 +46,9 @@ final class Incarnation: Sendable {
     ///
     /// - Parameters:
     ///   - feed: The view feed of the node's earlier incarnations, if it had any.
-    ///   - mayFound: See ``Founding/isAllowed``. A node with durable groups may found a cluster in any case.
+    ///   - retained: The things that those incarnations have left.
     static func join(
-        _ configuration: NodeConfiguration, feed: ViewFeed? = nil, mayFound: Bool = true, logger: Logger,
+        _ configuration: NodeConfiguration, feed: ViewFeed? = nil, retained: RetainedState = RetainedState(), logger: Logger,
         progress: (@Sendable (JoinProgress) -> Void)? = nil
     ) async throws
         -> Incarnation
@@ -61,14 +61,14 @@ final class Incarnation: Sendable {
         let server = JoinStatusServer(configuration, logger: logger)
         if log != nil { server.start() }
         defer { server.stop() }
-        let votes = log?.votes ?? []
-        let founding = Founding(votes: votes, isAllowed: mayFound || !votes.isEmpty) {
+        var founding = Founding(votes: log?.votes ?? []) {
             server.note($0)
             progress?($0)
         }
         while true {
             do {
-                return try await joinOnce(configuration, log, feed, founding, deadline: deadline, logger)
+                if !configuration.seeds.isEmpty { founding.voters = try retained.voters ?? log?.recordedVoters() }
+                return try await joinOnce(configuration, log, retained, feed, founding, deadline: deadline, logger)
             } catch is Rendezvous.TryAgain {
                 logger.debug("joining again")
             } catch {
@@ -79,11 +79,11 @@ final class Incarnation: Sendable {
     }
 
     private static func joinOnce(
-        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, _ founding: Founding,
+        _ configuration: NodeConfiguration, _ log: NodeLog?, _ retained: RetainedState, _ feed: ViewFeed?, _ founding: Founding,
         deadline: JoinDeadline,
         _ logger: Logger
     ) async throws -> Incarnation {
-        let resources = try NodeResources(configuration, log: log)
+        let resources = try NodeResources(configuration, log: log, retained: retained)
         let membership = try await Membership.join(
             configuration, resources, feed: feed, founding: founding, deadline: deadline, logger: logger)
         log?.onFailure(membership.giveUp)
@@ -153,6 +153,7 @@ final class Incarnation: Sendable {
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, silent: membership.silentMembers,
             hashingState: hashingState,
             link: { membership.inbox.link(to: $0.incarnation) })
+        status.voters = membership.voters
         status.hearsMajority = await membership.asking == nil
         status.mirror = mirrorService.withLock(\.self)?.status
         return status
@@ -264,6 +265,7 @@ final class Incarnation: Sendable {
     /// Leaves without the poller, which may never come back.
     func abandon(because error: LockstepError) {
         abandonment.withLock { $0 = error }
+        registry.pollers.holds.revoke()
         // Before calls fail: a client must not repeat the query that blocks this node at another member.
         stopServing(isOrderly: false)
         for channel in registry.leave(because: error) { channel.queue.abandon(because: error) }

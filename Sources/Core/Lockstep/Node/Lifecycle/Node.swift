@@ -160,6 +160,12 @@ public final class Node: Sendable {
     private func check(_ options: GroupOptions, _ placement: ReplicaPlacement) throws(LockstepError) {
         try options.check()
         try placement.check()
+        guard !options.shrinksBelowMajority || configuration.seeds.isEmpty else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`shrinksBelowMajority` is set, and only a group of one host can shrink. Leave it out on a node with `seeds`."
+            )
+        }
     }
 
     /// Runs tasks on this node's first poller: they send without a hop to another thread, and never run at the same

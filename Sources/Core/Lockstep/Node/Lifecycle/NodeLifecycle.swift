@@ -219,6 +219,7 @@ final class NodeLifecycle: Sendable {
 
     private func keep() async {
         while case let ending = await incarnation.membership.waitForEnd(), ending.code == .excluded {
+            await incarnation.registry.pollers.retained.waitForCaptures(until: configuration.stallTimeout.deadline)
             await incarnation.leave(because: ending)
             state.withLock { $0.hosted.removeAll(where: \.channel.isDeleted) }
             guard let next = await comeBack() else { return }
@@ -229,15 +230,12 @@ final class NodeLifecycle: Sendable {
         }
     }
 
-    /// True if a new cluster would lose no state of this node, because it hosts no group in memory.
-    private var mayFound: Bool { state.withLock(\.hosted).allSatisfy { $0.channel.options.durability != .inMemory } }
-
     /// Joins again, until that succeeds; nil if the node is to leave.
     private func comeBack() async -> Incarnation? {
         while !Task.isCancelled {
             do {
                 return try await Incarnation.join(
-                    configuration, feed: incarnation.membership.feed, mayFound: mayFound, logger: logger
+                    configuration, feed: incarnation.membership.feed, retained: incarnation.registry.pollers.retained, logger: logger
                 ) { [weak monitor] in monitor?.note($0) }
             } catch is CancellationError {
                 return nil

@@ -173,6 +173,7 @@ extension Incarnation {
         let region = membership.resources.region
         report.view = view.number
         report.members = view.members
+        report.voters = view.voterNames
         for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }
         report.changes = await membership.changes
         report.silent = await membership.silentMembers

@@ -164,7 +164,7 @@ struct Candidacy {
                 .joinTimedOut,
                 """
                 The cluster is running, but did not admit this node before the deadline. Check with `lockstep status` \
-                that its members have a majority of their view.
+                that its members have a majority.
                 """
             )
         }

@@ -5,7 +5,7 @@ extension LockstepError {
     package static let noMajority = LockstepError(
         .outcomeUnknown,
         """
-        The call was sent, and then this node lost the majority of its view. The call may have run, or may run later. \
+        The call was sent, and then this node lost the majority of the voters. The call may have run, or may run later. \
         Look at the state on another member, or when the majority is back, before trying again.
         """
     )
@@ -15,26 +15,12 @@ extension LockstepError {
         switch departure {
         case .excluded(let later):
             self.init(Exclusion.replaced(view: later))
-        case .superseded(let members):
-            self.init(
-                .excluded,
-                """
-                This node has left view \(view), because \(listed(members)) have founded another cluster meanwhile. Its \
-                groups in memory take the state of that cluster. \(Self.howToComeBack)
-                """)
-        case .losesHolders(let holders):
-            self.init(
-                .excluded,
-                """
-                This node has left view \(view), which waits for \(listed(holders)), the only members with the state of a group \
-                in memory. Durable groups are recovered in a new cluster, and groups in memory begin empty. \(Self.howToComeBack)
-                """)
         case .givesWay(let nodes):
             self.init(
                 .excluded,
                 """
-                This node has left view \(view), which has no majority, to found a new cluster with \(listed(nodes)). \
-                Durable groups are recovered from the disks, and groups in memory begin empty. \(Self.howToComeBack)
+                This node has left view \(view), which has no majority, for a new cluster with \(listed(nodes)). \
+                Durable groups are recovered from the disks, and this node offers its copies of the groups in memory. \(Self.howToComeBack)
                 """)
         }
     }
@@ -45,7 +31,7 @@ extension LockstepError {
             switch error {
             case .nameTaken: .nameTaken
             case .otherKey, .untrusted: .invalidConfiguration
-            case .versionMismatch, .expectedMismatch: .incompatible
+            case .versionMismatch, .mismatch: .incompatible
             case .timedOut, .unresolved: .joinTimedOut
             case .system, .mappingFailed: .unsupportedHost
             case .otherUser, .rejected: .rendezvousFailed

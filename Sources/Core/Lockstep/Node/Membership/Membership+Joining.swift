@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepLog
 import LockstepNetwork
 import LockstepProtocol
 import Logging
@@ -16,7 +17,7 @@ extension Membership {
     ) async throws -> Membership {
         let inbox = MeshInbox()
         let rendezvous = try await meet(
-            configuration, resources.region, inbox, founding, isRejoining: feed != nil, deadline: deadline.time, logger)
+            configuration, resources, inbox, founding, isRejoining: feed != nil, deadline: deadline.time, logger)
         let probation = Probation(pollers: resources.pollers, mesh: rendezvous.mesh)
         inbox.serve(probation)
         func start(_ me: MemberRecord, in view: MembershipView) throws -> Membership {
@@ -25,8 +26,11 @@ extension Membership {
         do {
             let membership: Membership
             switch rendezvous.outcome {
-            case .founded(let rank, let nodes):
-                let view = MembershipView(number: 1, members: nodes.enumerated().map { MemberRecord(Peer($0), $1) })
+            case .founded(let rank, let nodes, let voters):
+                let countsVoters = configuration.testHooks?.rules.contains(.voters) != false
+                let view = MembershipView(
+                    number: 1, members: nodes.enumerated().map { MemberRecord(Peer($0), $1) },
+                    voters: countsVoters ? voters : nil)
                 membership = try start(view.members[rank], in: view)
             case .candidate(_, let members):
                 let candidacy = Candidacy(inbox: inbox, rendezvous: rendezvous, members: members, deadline: deadline)
@@ -73,10 +77,11 @@ extension Membership {
     }
 
     private static func meet(
-        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, _ founding: Founding,
+        _ configuration: NodeConfiguration, _ resources: NodeResources, _ inbox: MeshInbox, _ founding: Founding,
         isRejoining: Bool, deadline: Int64,
         _ logger: Logger
     ) async throws -> Rendezvous {
+        let region = resources.region
         var request = RendezvousRequest(
             cluster: configuration.cluster, name: configuration.name, expected: configuration.expecting,
             incarnation: .random(in: 1 ... .max), region: region, deadline: deadline,
@@ -85,6 +90,8 @@ extension Membership {
         request.traits = configuration.traits(on: .own)
         request.founding = founding
         request.traits.hasRejoined = isRejoining
+        request.traits.directory = resources.pollers.log?.store.manifest.identity
+        request.leaseTerm = configuration.membershipSettings.grantTerm(forTimeout: 0)
         request.period = Discovery.period(for: configuration.failureTimeout)
         do {
             request.network = try await openNetwork(configuration, region, deadline: deadline, logger)
@@ -99,6 +106,7 @@ extension Membership {
                     if !progress.withoutMajority.isEmpty {
                         metadata["without a majority"] = "\(progress.withoutMajority)"
                     }
+                    if let obstacle = progress.obstacle { metadata["reason"] = "\(obstacle)" }
                     logger.info("waiting for nodes", metadata: metadata)
                     founding.report(progress)
                 }

@@ -41,7 +41,7 @@ extension Membership {
     func leave(isAbrupt: Bool = false) async {
         if isAbrupt { end(.left) }
         if ending == nil, leaveAlarm == nil {
-            machine.noteLeaving(!isNeeded || reasonToLeave != nil)
+            wantsToLeave = !isNeeded || reasonToLeave != nil
             leaveAlarm = Task {
                 try await sleep(for: leaveTimeout)
                 try await exchange.waitWhileGiving(limit: configuration.callTimeout) { !isNeeded }
@@ -56,7 +56,7 @@ extension Membership {
         logger.info("left")
     }
 
-    /// True if this node hears a majority of its view.
+    /// True if this node hears a majority of the voters.
     var hasMajority: Bool { machine.hasMajority }
 
     /// Tells another member to leave at once. A member that is silent is left out without being told.
@@ -66,7 +66,7 @@ extension Membership {
             throw LockstepError(
                 .notExecuted,
                 """
-                "\(member.name)" cannot be removed: this node cannot reach a majority of view \(machine.view.number). \
+                "\(member.name)" cannot be removed: this node cannot reach a majority of the voters. \
                 Start the missing nodes or repair the network. Only if the silent members have ended for good, use \
                 `lockstep members forget`.
                 """)
@@ -89,7 +89,7 @@ extension Membership {
         ending = error
         majority.continuation.yield(false)
         leaveAlarm?.cancel()
-        holderAlarm?.cancel()
+        resources.pollers.holds.revoke()
         asking?.cancel()
         rendezvous.seeds?.tell(.stop)
         exchange.close()
@@ -98,8 +98,7 @@ extension Membership {
         logger.log(
             level: error.code == .excluded ? .warning : .info, "this node is out of the cluster",
             metadata: ["reason": "\(error.message)"])
-        // An excluded member delivers nothing more: only the others know the trims.
-        resources.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
+        resources.pollers.end(exclusion, because: error, hasAccepted: machine.hasAccepted)
         if error.isFinal { feed.end() }
     }
 }

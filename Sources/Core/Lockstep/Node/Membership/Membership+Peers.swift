@@ -161,6 +161,6 @@ extension Membership {
         let error = LockstepError(departure, from: machine.view.number)
         logger.warning("this node leaves its view", metadata: ["reason": "\(error.message)"])
         reasonToLeave = reasonToLeave ?? error
-        end(.forgotten(view: machine.view.number))
+        end(departure.exclusion(from: machine.view.number))
     }
 }

@@ -21,13 +21,11 @@ extension Membership {
             // The leader may be waiting until all members agree on the suspects.
             if !peers.isEmpty { fabric.notify(machine.view.peers, of: Doorbell.all) { true } }
         case .awaits(let peers):
-            limitWait(for: peers)
             log(
                 .warning,
                 """
                 no view begins before a member is heard again that alone has the state of a group. Resume its process or repair \
-                the network; the cluster then recovers by itself. Only if the member has ended for good, use \
-                `lockstep members forget`, which loses that state
+                the network. Between hosts the other groups continue in a new cluster after some seconds
                 """, naming: peers)
         }
     }
@@ -53,28 +51,14 @@ extension Membership {
         return Set(machine.view.members.filter { suspects.contains($0.peer) }.map(\.incarnation))
     }
 
-    /// Leaves the view if it still waits for some silent members after a while, and this node has durable groups. Those recover
-    /// in a new cluster, which they cannot while any member of this view has a majority.
-    private func limitWait(for holders: PeerSet) {
-        holderAlarm.take()?.cancel()
-        guard !holders.isEmpty, rendezvous.seeds != nil, resources.pollers.stake == .durable else { return }
-        let view = machine.view.number
-        let names = holders.compactMap { places[$0]?.name }.sorted()
-        let timeout = Discovery.resumingPeriods * Discovery.period(for: configuration.failureTimeout)
-        holderAlarm = Task {
-            try await sleep(for: .nanoseconds(timeout))
-            if ending == nil, machine.view.number == view { depart(because: .losesHolders(names)) }
-        }
-    }
-
     private func noteMajority(_ isHeard: Bool) {
         majority.continuation.yield(isHeard)
         asking.take()?.cancel()
-        rendezvous.seeds?.tell(.majority(isHeard, resources.pollers.stake))
-        guard !isHeard else { return logger.notice("a majority of the view is heard again") }
+        rendezvous.seeds?.tell(.majority(isHeard))
+        guard !isHeard else { return logger.notice("a majority of the voters is heard again") }
         logger.error(
             """
-            less than a majority of the view is heard: nothing new is delivered until that changes. \(OutageAdvice.text)
+            less than a majority of the voters is heard: nothing new is delivered until that changes. \(OutageAdvice.text)
             """)
         resources.pollers.run { $0.failInFlight(.noMajority) }
         asking = Task { try await askForLaterViews() }
@@ -117,6 +101,7 @@ extension Membership {
         }
         let members = Set(view.members.map(\.incarnation))
         feed.exclusions.withLock { [logger] in $0.note(view, logger: logger) }
+        record(votersOf: next)
         exchange.keep(only: members)
         resources.calls.keep(only: members)
         if installed != nil, let installation {
@@ -132,7 +117,10 @@ extension Membership {
         noteInstalled(next, hasCatalogue: isFirst)
         publish(view)
         logger.info("joined", metadata: ["view": "\(view)"])
-        if isFirst { logger.info("the cluster begins, and no group in memory has any state") }
+        if isFirst { logger.info("the cluster begins, and groups in memory have only the state of surviving nodes") }
+        if view.voters != nil, me.mayVote, !next.votes(me) {
+            logger.notice("this node has no vote, because it is not among the voters; `lockstep admit` gives it one")
+        }
         joined.succeed(())
     }
 
@@ -170,7 +158,7 @@ extension Membership {
     /// Publishes a view to joining nodes, and to the tasks of this node.
     private nonisolated func publish(_ view: ClusterView) {
         do {
-            try rendezvous.setMembers(view.members.map { MeshNode($0) }, view: view.number)
+            try rendezvous.setMembers(view.members.map { MeshNode($0) }, view: view.number, voters: view.voters)
         } catch {
             logger.error("newcomers cannot be answered", metadata: ["error": "\(error)"])
         }
@@ -201,7 +189,7 @@ extension Membership: MembershipPort {
     package nonisolated func noteLeaving(_ mayLeave: Bool) {
         tell {
             $0.isNeeded = !mayLeave
-            $0.machine.noteLeaving(mayLeave)
+            $0.wantsToLeave = mayLeave
         }
     }
 
@@ -209,7 +197,7 @@ extension Membership: MembershipPort {
         logger.critical("this node leaves", metadata: ["reason": "\(error.message)"])
         tell {
             $0.reasonToLeave = $0.reasonToLeave ?? error
-            $0.machine.noteLeaving(true)
+            $0.wantsToLeave = true
         }
     }
 

@@ -5,7 +5,7 @@ import Logging
 
 /// Keeps a node's place in its cluster: it joins, agrees on views with the other members, gets their state, and leaves.
 ///
-/// A majority of each view decides the next one. The actor runs on a thread of its own, which sends the node's heartbeats: do not
+/// A majority of the voters decides each view. The actor runs on a thread of its own, which sends the node's heartbeats: do not
 /// isolate code of your own to it.
 public actor Membership {
     nonisolated let me: MemberRecord
@@ -31,14 +31,16 @@ public actor Membership {
     var installed: MembershipView?
     /// A decided view in which the memory of some member is not here yet.
     var pending: Installation?
+    /// The encoded voters that this incarnation has last given to its data directory.
+    var writtenVoters: [UInt8]?
     /// Asks for later views while no majority is heard.
     var asking: Task<Void, any Error>?
 
     /// Tells the server of clients whether this node is in a view and hears a majority of it, at each change.
     nonisolated let majority = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingNewest(1))
 
-    /// Ends this member if the view waits for too long for the only replicas of a group in memory.
-    var holderAlarm: Task<Void, any Error>?
+    /// The names of the nodes over which every majority is counted, whether or not they are members at present.
+    public nonisolated var voters: [String] { view.voterNames }
 
     /// The reports of the last 16 view changes, as this node saw them, the latest last.
     public private(set) var changes: [ClusterView.ChangeReport] = []
@@ -98,6 +100,8 @@ public actor Membership {
 
     /// The reason why this node leaves though it was not asked to.
     var reasonToLeave: LockstepError?
+    /// True if this member asks for a view without itself, as soon as the work under its holds has ended.
+    var wantsToLeave = false
     /// True while this member is about to leave, and has state that others need.
     var isNeeded = false
     /// Ends this node if the others do not let it go in time.
@@ -157,13 +161,31 @@ public actor Membership {
         do {
             let life = try resources.holdLife(resources.region)
             if machine.view.rank(of: me) != nil { try found() }
-            while ending == nil { fabric.park(until: machine.deadline, unless: turn) }
+            while ending == nil { fabric.park(until: deadline, unless: turn) }
+            stop()
+            // The members of this host take the end of the life for a death, and free this node's locks at once.
+            let sleeper = Sleeper()
+            while !resources.pollers.holds.revoke() {
+                if !thread.runJobs() { sleeper.sleep(since: sleeper.wakes, until: Self.holdPause.deadline) }
+            }
             _ = consume life
+            return
         } catch let error as Rendezvous.TryAgain {
             failJoining(error)
         } catch {
             failJoining(error as? LockstepError ?? LockstepError(.unsupportedHost, "\(error)", cause: error))
         }
+        stop()
+    }
+
+    /// The time between two checks whether the work under this node's holds has ended.
+    private static let holdPause = Duration.milliseconds(1)
+
+    private var deadline: Int64 {
+        wantsToLeave && !machine.isLeaving ? min(machine.deadline, Self.holdPause.deadline) : machine.deadline
+    }
+
+    private func stop() {
         fabric.connect(only: [:])
         peerMemories = [:]
         // No task may wait for a comparison that will not come.
@@ -182,6 +204,7 @@ public actor Membership {
         let formerPressure = machine.diskPressure
         resources.pollers.reportLags(to: &machine)
         compareClocks()
+        machine.noteLeaving(wantsToLeave && resources.pollers.holds.revoke())
         let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())
         for effect in effects { perform(effect) }
@@ -190,6 +213,7 @@ public actor Membership {
             fabric.notify(PeerSet(places.keys), of: Doorbell.all) { true }
         }
         if resources.pollers.lease.set(until: machine.leaseEnd) { resources.pollers.run { $0.noteLease() } }
+        resources.pollers.holds.confirm(at: machine.holdsConfirmedAt)
         if let report = machine.takeReport().flatMap({ ClusterView.ChangeReport($0) }) {
             changes = (changes + [report]).suffix(16)
             logger.info("the view has changed", metadata: ["change": "\(report)"])
@@ -205,19 +229,18 @@ public actor Membership {
 
     /// Goes on without members that are silent and have ended for good, where the rest are no majority.
     ///
-    /// On one host this is not needed: the kernel says which processes have ended, and the last one goes on alone.
-    /// Across hosts a dead node cannot be told from one that is cut off. So a person has to say it, here or with
-    /// `lockstep members forget`.
+    /// This is the last resort. Between hosts, start empty nodes at the addresses of the lost voters instead if that is possible.
+    /// Otherwise this takes them out of the voters without a majority: the node leaves its view, and founds a new cluster with the
+    /// remaining voters. On one host the members count as dead. `lockstep members forget` does the same.
     ///
-    /// > Warning: If the named members still run, and are a majority together, they may have gone on without this node.
-    /// > Then there are two clusters until they hear from each other, and the updates that one of them has answered
-    /// > since are lost. Make sure that their processes have ended. A forgotten member that comes back is refused, and
-    /// > joins anew.
+    /// > Warning: If the named members still run, and are a majority together, there are two clusters afterwards. Make sure that
+    /// > their processes have ended.
     ///
-    /// - Parameter names: The names of the members, as ``ClusterView/members`` has them.
-    /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is no member.
+    /// - Parameter names: The names of the members, or of the ``voters``.
+    /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is unknown.
     public func forget(_ names: [String]) throws {
         if let ending { throw ending }
+        if let voters = machine.view.voters { return try forget(names, among: voters) }
         let records = try names.map { name in
             guard let record = machine.view.members.first(where: { $0.name == name }) else {
                 throw LockstepError(

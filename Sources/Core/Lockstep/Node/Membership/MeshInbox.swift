@@ -76,6 +76,9 @@ final class MeshInbox: Sendable {
         case .leave:
             guard member?.view.members.contains(where: { $0.incarnation == node }) == true else { return }
             state.withLock { $0.onRemoval }?()
+        case .wantedVoters(let voters, let view):
+            guard member?.view.members.contains(where: { $0.incarnation == node }) == true else { return }
+            member?.tell { $0.machine.noteWanted(voters, in: view) }
         case .giveState, .state, .chunk, .tookChunks, .noState:
             member?.exchange.take(message, from: node, descriptor)
         }

@@ -12,7 +12,7 @@ struct NodeResources: Sendable {
     /// Lets the kernel tell peers when the calling thread ends. Tests let it fail.
     var holdLife: @Sendable (SharedMemoryRegion) throws -> LifeHold = { try LifeHold($0) }
 
-    init(_ configuration: NodeConfiguration, log: NodeLog? = nil) throws {
+    init(_ configuration: NodeConfiguration, log: NodeLog? = nil, retained: RetainedState = RetainedState()) throws {
         let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
         let words: BulkLayout
         do {
@@ -34,7 +34,8 @@ struct NodeResources: Sendable {
             configuration.bufferPoolBytes, (configuration.memoryLimitBytes ?? ResidentMemory.limitBytes() ?? .max) / 8)
         pollers = Pollers(
             region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes),
-            waitLimits: ViewWaitLimits(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits)
+            waitLimits: ViewWaitLimits(callTimeout: configuration.callTimeout), lagLimits: configuration.lagLimits,
+            retained: retained)
         catalogueQueue = SendQueue(
             group: CatalogueGroup.group, groupIndex: CatalogueGroup.index, ringSize: CatalogueGroup.ringSize,
             poller: pollers.first, region: region)

@@ -197,6 +197,7 @@ final class GroupSurvey: Sendable {
                 state.groups[groupIndex] = NodeReport.Group(name: name, poller: poller.index)
             }
             state.groups[groupIndex]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
+            state.groups[groupIndex]?.stateLoss = catalogue.stateLoss(of: engine.value.group)
             state.groups[groupIndex]?.noteCommonPause(in: pauseView, at: now())
             if !delayedBy.isEmpty { state.delayed.append(groupIndex) }
             state.pollers[poller.index].resources.keepFullest(early, of: name)

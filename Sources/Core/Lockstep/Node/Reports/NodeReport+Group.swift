@@ -45,6 +45,8 @@ extension NodeReport {
         public internal(set) var state = State.busy
         /// The reason for the condition, if the group is not active.
         public internal(set) var reason: String?
+        /// See ``GroupStatus/stateLoss``.
+        public internal(set) var stateLoss: String?
         /// True if the group cannot serve because a member runs a release without it. Only further restarts change that.
         var waitsForRollout = false
         /// The step for which the group waits on all members alike, which is a vote on new holders or the group's creation: the view of

@@ -119,6 +119,11 @@ struct Diagnosis {
                 "Look for an update that is not deterministic. The log of a stopped replica names the file with its state."
             )
         }
+        if let loss = group.stateLoss {
+            add(
+                .warning, .group, "The group \"\(group.name)\" may have lost acknowledged updates: \(loss).",
+                "Check the group's state. Make the group durable if it must survive the loss of a majority.")
+        }
         if let obstacle = group.obstacle {
             let passes =
                 [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout

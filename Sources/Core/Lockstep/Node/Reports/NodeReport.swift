@@ -68,6 +68,8 @@ public struct NodeReport: Sendable {
     public internal(set) var view: UInt64?
     /// The members of the view, in rank order.
     public internal(set) var members: [ClusterView.Member] = []
+    /// The names of the voters: see ``NodeStatus/voters``.
+    public internal(set) var voters: [String] = []
     /// The fabric by which this node reaches each other member, by the member's incarnation.
     public internal(set) var links: [UInt64: NodeStatus.Link] = [:]
     /// The number of members that the configuration expects.
@@ -77,7 +79,7 @@ public struct NodeReport: Sendable {
     public internal(set) var changes: [ClusterView.ChangeReport] = []
     /// The incarnations of the members that are dead or silent.
     public internal(set) var silent: Set<UInt64> = []
-    /// False if the node hears less than a majority of its view, and therefore delivers nothing new.
+    /// False if the node hears less than a majority of the voters, and therefore delivers nothing new.
     public internal(set) var hearsMajority = true
     /// The number of further failures that the cluster survives.
     public internal(set) var tolerance: GroupStatus.FailureTolerance?

@@ -12,6 +12,7 @@ package struct StatusDocument: Encodable {
     private let clients: Int
     private let problems: [NodeReport.Problem]
     private let tolerance: Tolerance?
+    private let voters: [String]
     private let members: [Member]
     private let quarantines: [QuarantinedNode]
     private let views: [ViewChange]
@@ -38,6 +39,7 @@ package struct StatusDocument: Encodable {
         notReady = report.notReady
         hearsMajority = report.hearsMajority
         view = report.view
+        voters = report.voters
         problems = report.problems
         locks = report.locks
         gauges = report.groups.flatMap { group in group.replica.gauges.map { Gauges(group: group.name, table: $0) } }

@@ -303,7 +303,7 @@ package final class CallChannel: Sendable {
 
     /// Registers this node's memory for the group with all members, and returns the location that they have recorded.
     private func register(_ place: GroupPlace) async throws -> GroupPlace {
-        let registration = Registration(
+        var registration = Registration(
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil,
             isMovable: actorType != nil && !schema.isViewAware && !options.needsReplica, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
@@ -311,12 +311,18 @@ package final class CallChannel: Sendable {
             time: Timestamp(nanoseconds: clock.nanoseconds),
             directory: registry.pollers.log?[group].map { DataDirectory($0, shrinks: options.shrinksBelowMajority) }
         )
+        let retained = registry.pollers.retained
+        registration.copy = retained[group]?.summary
+        registration.copy?.policy = options.outdatedCopy
         // A separate task: a cancelled caller must not leave a registration without a replica.
-        let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) { [registry] in
+        let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) {
+            [registry, registration] in
             try await registry.register(registration)
         }.value
         switch outcome {
-        case .accepted(let known):
+        case .accepted(let known, let needsCopy):
+            // The node would otherwise hold the state twice during its transfer.
+            if !needsCopy { retained[group]?.dropState() }
             return known
         case .differs(let difference):
             throw LockstepError(

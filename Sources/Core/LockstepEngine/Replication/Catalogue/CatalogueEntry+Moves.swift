@@ -70,7 +70,7 @@ extension CatalogueEntry {
             isEstablished, case let replicas = view.members.filter(isReplica),
             replicas.count >= count, replicas.allSatisfy({ isStaying($0.incarnation) })
         else { return nil }
-        let spares = view.members.filter { $0.role.votes && !isReplica($0) && mayTakeReplica($0.incarnation) }
+        let spares = view.members.filter { $0.role.mayVote && !isReplica($0) && mayTakeReplica($0.incarnation) }
         return Rebalancing.Group(name: name, count: count, replicas: replicas.map(\.rank), spares: spares.map(\.rank))
     }
 

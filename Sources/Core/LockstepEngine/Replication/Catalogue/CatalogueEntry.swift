@@ -40,6 +40,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// The time at which a durable group has begun within the present view; nil if it has begun earlier, or with the view.
     private(set) var recoveryTime: Timestamp?
     var audit = AuditRecord()
+    private(set) var inheritance = Inheritance()
 
     enum Stage: Codable {
         /// Some member of the view does not host the group yet, or a durable group recovers.
@@ -114,9 +115,21 @@ struct CatalogueEntry: Codable, Sendable {
         )
         if mixesBuilds || registration.directory?.wasUpgraded == true { audit.wasUpgraded = true }
         if stage == .active, plan.isCustom { poll.ask() }
+        if !hasBegun { inheritance.time = registration.time }
         activateIfComplete(in: view, loads)
         return place
     }
+
+    /// Records a member's report on this group in an earlier cluster.
+    mutating func note(_ copy: CopySummary, of member: ClusterView.Member) {
+        guard keepsState, durable == nil else { return }
+        guard hasBegun else { return inheritance.reports[member.incarnation] = copy }
+        guard copy.updates != nil, copy.origin != inheritance.origin, inheritance.loss == nil else { return }
+        inheritance.loss = "\"\(member.name)\" had a copy from an earlier cluster, and joined after the group had begun without it"
+    }
+
+    /// True if the group has been active in this cluster.
+    var hasBegun: Bool { stage == .lost ? history != nil : stage != .waiting }
 
     mutating func noteRestored(_ node: UInt64) {
         guard hosts[node]?.status == .restoring else { return }
@@ -157,6 +170,7 @@ struct CatalogueEntry: Codable, Sendable {
         let leftOut = (view.change.map { $0.left + $0.silent + $0.slow } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
+        for node in inheritance.reports.keys where !members.contains(node) { inheritance.reports[node]?.updates = nil }
         applyFinding(in: view)
         for node in audit.stopped.keys { hosts[node]?.status = .spare }
         guard durable == nil else { return enterDurable(view, loads) }
@@ -286,7 +300,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Returns the holder set of some replicas, without readers and members that leave as far as the group can spare them.
     private func holders(among replicas: [ClusterView.Member], in view: ClusterView) -> HolderSet? {
-        let voting = replicas.filter(\.role.votes)
+        let voting = replicas.filter(\.role.mayVote)
         // Where every member has a replica, a reader does not stand in for a voter that has failed.
         let needsReaders = if case .everyone(let least) = plan { voting.count < least } else { true }
         return holderSet(of: voting.filter { !isLeaving($0.incarnation) }, in: view) ?? holderSet(of: voting, in: view)
@@ -313,10 +327,24 @@ struct CatalogueEntry: Codable, Sendable {
     // MARK: - Placement
 
     private mutating func activateIfComplete(in view: ClusterView, _ loads: ReplicaLoads) {
-        guard stage == .waiting, durable == nil, !hosts.isEmpty, missing(in: view).isEmpty else { return }
-        guard !plan.isCustom else { return poll.ask() }
-        activate(assigned(in: view, loads), in: view)
-        suspend(unlessEnoughIn: view)
+        guard !hasBegun, durable == nil, !hosts.isEmpty, stage == .lost || missing(in: view).isEmpty else { return }
+        switch Beginning(inheritance.reports, isOnEveryMember: plan.isEveryone) {
+        case .refused:
+            stage = .lost
+        case .copy(let source, let copy, let loss):
+            inheritance.origin = copy.origin
+            inheritance.source = source
+            inheritance.loss = loss
+            level = max(level, copy.level)
+            activate([source], in: view)
+            placeReplicas(in: view, loads)
+        case .empty(let loss):
+            inheritance.loss = loss
+            stage = .waiting
+            guard !plan.isCustom else { return poll.ask() }
+            activate(assigned(in: view, loads), in: view)
+            suspend(unlessEnoughIn: view)
+        }
     }
 
     private mutating func activate(_ replicas: Set<UInt64>, in view: ClusterView) {
@@ -324,6 +352,8 @@ struct CatalogueEntry: Codable, Sendable {
         suspension = nil
         move = nil
         history = durable == nil ? makeHistory(in: view) : nil
+        inheritance.reports = [:]
+        if keepsState, inheritance.origin == nil { inheritance.origin = history }
         for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()
         raiseLevel()
@@ -418,7 +448,7 @@ struct CatalogueEntry: Codable, Sendable {
             view.members.filter { hosts[$0.incarnation]?.status == status }
         }
         let known = members(.whole) + (isRestored ? [view.me] : [])
-        guard !view.members.allSatisfy({ !$0.role.votes || known.contains($0) }) else { return nil }
+        guard !view.members.allSatisfy({ !view.votes($0) || known.contains($0) }) else { return nil }
         return StateHolders(
             group: groupNumber, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
     }
@@ -553,7 +583,7 @@ struct CatalogueEntry: Codable, Sendable {
             // Without its vote, the members that stay may be no majority of the former voters. If they are too few for a
             // holder set, the member goes at once, and the group is suspended.
             let heirs = wholeReplicas(in: view).filter {
-                $0.incarnation != node && $0.role.votes && !isLeaving($0.incarnation)
+                $0.incarnation != node && $0.role.mayVote && !isLeaving($0.incarnation)
             }
             if holderSet(of: heirs, in: view) != nil { return false }
         }

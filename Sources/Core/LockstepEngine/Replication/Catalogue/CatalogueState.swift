@@ -44,7 +44,10 @@ package struct CatalogueState: Codable, Sendable {
         if isNew, groups.count >= Self.groupsMax || isPlaced && placedCount >= Self.placedMax { return .tooMany }
         defer { if isNew, isPlaced, groups[registration.group] != nil { placedCount += 1 } }
         var entry = groups[registration.group] ?? makeEntry(registration)
-        guard entry.stage != .lost else { return .stateLost }
+        var registration = registration
+        // A group of this cluster that is not active has been deleted since the copy was made.
+        if registration.copy?.cluster == began, entry.history == nil { registration.copy = nil }
+        guard entry.stage != .lost || entry.history == nil && registration.copy != nil else { return .stateLost }
         if registration.schema.level < entry.level { return .differs(entry.tooOld(registration.schema, node.name)) }
         for other in view.members where other.incarnation != node.incarnation {
             guard let schema = entry.hosts[other.incarnation]?.schema else { continue }
@@ -73,12 +76,13 @@ package struct CatalogueState: Codable, Sendable {
             entry.durable = next
         }
         entry.durable?.excuse(complete)
-        let wasWaiting = entry.stage == .waiting
+        let wasWaiting = entry.stage == .waiting || entry.stage == .lost
+        if let copy = registration.copy, copy.cluster != began { entry.note(copy, of: node) }
         let place = entry.add(registration, of: node, isLeaving: leaving.contains(node.incarnation), in: view, loads)
         if wasWaiting, entry.plan.replicaCount != nil { loads.add(entry.replicas) }
         groups[registration.group] = entry
         began = began ?? registration.time
-        return .accepted(at: place)
+        return .accepted(at: place, needsCopy: wasWaiting)
     }
 
     /// Records that a member has the state of a group.
@@ -379,7 +383,32 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// True if a group has been active.
-    package func hasBegun(_ group: GroupID) -> Bool { groups[group.name].map { $0.stage != .waiting } ?? false }
+    package func hasBegun(_ group: GroupID) -> Bool { groups[group.name]?.hasBegun ?? false }
+
+    /// Returns the reason why a group in memory may lack acknowledged updates; nil if it has lost none.
+    package func stateLoss(of group: GroupID) -> String? { groups[group.name]?.inheritance.loss }
+
+    /// The groups that have not begun, and had a state in an earlier cluster.
+    var inheritingGroups: [GroupID] { groups.compactMap { $1.inheritance.reports.isEmpty ? nil : GroupID($0) } }
+
+    /// Returns true if a group has begun from the copy of this member.
+    func resumes(_ group: GroupID, on node: UInt64) -> Bool { groups[group.name]?.inheritance.source == node }
+
+    /// Returns this node's report on a group in memory that has begun, for a later cluster; nil for any other group.
+    func summary(of group: GroupID, in view: ClusterView) -> CopySummary? {
+        guard let entry = groups[group.name], let origin = entry.inheritance.origin, let began,
+            entry.stage != .lost
+        else { return nil }
+        return CopySummary(origin: origin, cluster: began, view: view.number, level: entry.level)
+    }
+
+    /// Returns the change that a copy hears of when it continues in this cluster: all its replicas have fallen silent.
+    func change(of part: GroupPart, in view: ClusterView, resuming copy: RetainedCopy, of group: GroupID) -> GroupView? {
+        guard part.isViewAware else { return nil }
+        let time = max(groups[group.name]?.inheritance.time ?? copy.summary.cluster, copy.summary.cluster)
+        let change = ClusterView.Change(time: time, joined: part.members, left: [], failed: [], silent: copy.replicas)
+        return GroupView(number: view.number, replicas: part.members, change: change)
+    }
 
     /// Returns true if a group is new to the cluster, and does not serve yet.
     package func isBeingCreated(_ group: GroupID) -> Bool { groups[group.name]?.isBeingCreated ?? true }
@@ -465,12 +494,12 @@ package struct CatalogueState: Codable, Sendable {
         }.sorted()
     }
 
-    /// Returns the least number of further failures that the majority of a view and each group tolerate.
+    /// Returns the least number of further failures that the majority of the voters and each group tolerate.
     ///
     /// - Parameter silent: The incarnations of the members that this node does not hear.
     package func tolerance(in view: ClusterView, without silent: Set<UInt64>) -> GroupStatus.FailureTolerance {
         let heard = view.members.filter { !silent.contains($0.incarnation) }
-        let ofView = max(0, heard.count(where: \.role.votes) - (view.members.count(where: \.role.votes) / 2 + 1))
+        let ofView = max(0, view.surplus(of: heard))
         // A group that a release has dropped serves no call, and so limits nothing.
         let ofGroups = groups.lazy.filter { !$0.value.hosts.isEmpty }.compactMap { name, entry in
             entry.toleratedFailures(among: heard, in: view).map { (failures: max(0, $0), name: name) }
@@ -579,7 +608,7 @@ package struct GroupPart: Sendable {
     let sources: [ClusterView.Member]
     /// The change reported to the replicas that have the state when the view begins; nil if the group begins with this
     /// view, or if not all of them could handle it.
-    let change: GroupView?
+    var change: GroupView?
     /// The replica that runs each update before the others, nil if there is none.
     let canary: Canary?
     /// True if the replicas run different builds of the actor.

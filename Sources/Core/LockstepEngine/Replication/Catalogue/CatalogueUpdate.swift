@@ -80,6 +80,8 @@ package struct Registration: Codable, Sendable {
     let time: Timestamp?
     /// Nil for a group in memory.
     let directory: DataDirectory?
+    /// Nil unless an earlier incarnation of the member has hosted the group in memory.
+    var copy: CopySummary?
 
     init(
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
@@ -103,8 +105,9 @@ package struct Registration: Codable, Sendable {
     }
 
     enum Outcome: Sendable {
-        /// The group's memory on the member is at this place: the first one, if the member has registered before.
-        case accepted(at: GroupPlace)
+        /// The group's memory on the member is at this place: the first one, if the member has registered before. The
+        /// member's copy from an earlier incarnation is needed unless the group was active already.
+        case accepted(at: GroupPlace, needsCopy: Bool)
         /// Another member has registered a schema that is incompatible with this one, for this reason.
         case differs(String)
         /// The other members have this placement.

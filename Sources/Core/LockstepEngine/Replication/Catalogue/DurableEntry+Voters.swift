@@ -1,3 +1,5 @@
+import LockstepProtocol
+
 // The choice of a durable group's voters. Any choice is safe; this one lets any majority recover. `docs/internals/recovery.md` has the rules.
 extension DurableEntry {
     /// Returns true if the last holder set has a voter of this name.
@@ -30,16 +32,16 @@ extension DurableEntry {
         let holders = names(of: members)
         let dropped = Set(passedOver.compactMap(directory))
         // A new directory takes the place of the former directory of the same node.
-        let former = (vote.sets.last?.voters ?? [:]).filter { identity, name in
+        let former = (vote.sets.last?.voters ?? firstVoters(in: view)).filter { identity, name in
             holders[identity] != nil || !dropped.contains(identity) && !retired.contains(name)
         }
         let others = former.filter { holders[$0.key] == nil && !holders.values.contains($0.value) }
         // A failure leaves the number of voters as it is. If there is no room for both, a new holder replaces an absent voter.
         let room =
             switch plan {
-            case .everyone: max(former.count, expected)
+            case .everyone: max(former.count + (vote.sets.isEmpty ? holders.count : 0), expected)
             case .spread(let count, _): count
-            case .custom: former.count
+            case .custom: vote.sets.isEmpty ? 0 : former.count
             }
         let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - holders.count))
         let shrinks = mayShrink(from: holders.count + kept.count, in: view)
@@ -47,6 +49,14 @@ extension DurableEntry {
             id: .init(term: vote.term, view: view.number), holders: holders,
             voters: shrinks ? holders : holders.merging(kept) { first, _ in first }, leases: leaseTimes(of: replicas))
         return holders.count >= set.majority ? set : nil
+    }
+
+    /// Returns the voters that a new group takes over from the cluster, so that it serves whenever the cluster does.
+    private func firstVoters(in view: ClusterView) -> [UInt64: String] {
+        let present = Set(view.members.compactMap(\.traits.directory))
+        return (view.voters?.latest.voters ?? []).reduce(into: [:]) { voters, voter in
+            if let directory = voter.directory, !present.contains(directory) { voters[directory] = voter.label }
+        }
     }
 
     /// Returns true if the holders alone are the voters: the program or an operator has asked for that, or the cluster relies on

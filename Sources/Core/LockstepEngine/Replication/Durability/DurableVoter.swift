@@ -41,7 +41,7 @@ final class DurableVoter {
         log.record(vote, isHolder: entry.isHolder(view.me.incarnation)) { [announce, identity = log.node.identity] in
             if let proposed { announce(.voted(proposed, directory: identity)) }
         }
-        if let proposed { voteForEnded(entry, proposed, in: view) }
+        if let proposed, view.voters == nil { voteForEnded(entry, proposed, in: view) }
     }
 
     /// Frees this directory's history a while after the group has stopped needing it.

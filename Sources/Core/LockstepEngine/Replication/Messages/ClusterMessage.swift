@@ -23,6 +23,8 @@ package enum ClusterMessage: Codable, Sendable {
     case noState(request: UInt64, reason: String?)
     /// An operator removes the receiver from the cluster.
     case leave
+    /// An operator wants these voters to follow those of a view.
+    case wantedVoters([Voter], view: UInt64)
 
     /// The mesh's number for these messages.
     package static let kind: UInt16 = 1
@@ -31,7 +33,8 @@ package enum ClusterMessage: Codable, Sendable {
     package struct NodeRecord: Codable, Sendable {
         let peer: Int
         let incarnation: UInt64
-        let votes: Bool
+        let mayVote: Bool
+        let voter: Voter?
         let info: [UInt8]
     }
 
@@ -39,6 +42,7 @@ package enum ClusterMessage: Codable, Sendable {
     package struct ViewRecord: Codable, Sendable {
         let number: UInt64
         let members: [NodeRecord]
+        let voters: Voters?
     }
 
     package init(_ bytes: [UInt8]) throws { self = try WireReader.value(in: bytes) }
@@ -49,7 +53,7 @@ package enum ClusterMessage: Codable, Sendable {
 extension ClusterMessage.NodeRecord {
     package init(_ record: MemberRecord) {
         self.init(
-            peer: record.peer.index, incarnation: record.incarnation, votes: record.votes, info: record.info
+            peer: record.peer.index, incarnation: record.incarnation, mayVote: record.mayVote, voter: record.voter, info: record.info
         )
     }
 
@@ -58,21 +62,21 @@ extension ClusterMessage.NodeRecord {
         guard (0..<Peer.countMax).contains(peer), incarnation != 0, info.count <= MemberRecord.infoMax else {
             return nil
         }
-        return MemberRecord(peer: Peer(peer), incarnation: incarnation, votes: votes, info: info)
+        return MemberRecord(peer: Peer(peer), incarnation: incarnation, mayVote: mayVote, voter: voter, info: info)
     }
 }
 
 extension ClusterMessage.ViewRecord {
     package init(_ view: MembershipView) {
-        self.init(number: view.number, members: view.members.map { ClusterMessage.NodeRecord($0) })
+        self.init(number: view.number, members: view.members.map { ClusterMessage.NodeRecord($0) }, voters: view.voters)
     }
 
     /// The view; nil if no correct node sends such a view.
     package var view: MembershipView? {
         let records = members.compactMap(\.record)
-        guard records.count == members.count, Set(records.map(\.peer)).count == records.count, number > 0 else {
+        guard records.count == members.count, Set(records.map(\.peer)).count == records.count, number > 0, voters?.isValid != false else {
             return nil
         }
-        return MembershipView(number: number, members: records)
+        return MembershipView(number: number, members: records, voters: voters)
     }
 }

@@ -58,7 +58,9 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
     /// Begins the next view, after all messages of the previous one were delivered.
     package func enter(_ view: ClusterView, _ replicas: [ClusterView.Member], at level: Int) {
         self.view = view
+        let waiting = state.inheritingGroups
         state.enter(view)
+        for group in waiting { logLoss(of: group) }
         changedGroups = nil
     }
 
@@ -146,7 +148,10 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
             if let group = update.group { changedGroups?.insert(GroupID(group)) } else { changedGroups = nil }
             switch update {
             case .host(let registration):
+                let group = GroupID(registration.group)
+                let hadLoss = state.stateLoss(of: group) != nil
                 let outcome = state.host(registration, on: sender, in: view)
+                if !hadLoss { logLoss(of: group) }
                 if case .differs(let difference) = outcome {
                     note("cannot host", registration.group, sender, difference)
                 }
@@ -212,6 +217,12 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
                 LockstepError(.decodingFailed, "A message about a group cannot be read: \(error)", cause: error)
             )
         }
+    }
+
+    private func logLoss(of group: GroupID) {
+        guard let loss = state.stateLoss(of: group) else { return }
+        logger.error(
+            "a group in memory may have lost acknowledged updates", metadata: ["group": "\(group)", "reason": "\(loss)"])
     }
 
     /// Logs, on every member, that a member cannot serve a group.

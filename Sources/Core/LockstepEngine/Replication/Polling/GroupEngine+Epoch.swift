@@ -94,11 +94,27 @@ extension GroupEngine {
         // The position that a canary reports at the wedge vouches for all messages that it has taken.
         if active.value.core.isAhead { features.thread?.waitUntilIdle() }
         let (position, canary) = active.value.core.wedge()
+        active.value.receivedAtWedge = position
         active.value.push(to: fabric)
         return ReceivedAtWedge(
             group: active.value.part.groupNumber, members: PeerSet(active.value.part.members.map(\.peer)),
             position: position,
             canary: canary)
+    }
+
+    /// Runs all messages that the wedged replica has received, because no trim will come. Returns false if that is not possible.
+    mutating func runReceived() -> Bool {
+        guard let active, let position = active.value.receivedAtWedge else { return false }
+        features.buffer?.noteEnd()
+        let trim = Decision.Trim(group: active.value.part.groupNumber, position: position)
+        // The only error says that a later view uses the memory, and the caller then treats the state as outdated.
+        return (try? active.value.end(at: trim, features, queue, &backlog)) != nil
+    }
+
+    /// Makes the replica wait for a state of position 0 when it enters the group, instead of beginning with its initial state.
+    mutating func awaitOwnCopy() {
+        backlog = Backlog(nil)
+        backlog?.noteState(at: 0)
     }
 
     /// Reads the messages that the wedged group has received and not delivered.

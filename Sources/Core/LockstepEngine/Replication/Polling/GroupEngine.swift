@@ -52,6 +52,8 @@ package struct GroupEngine: ~Copyable {
         let partition: Int
         /// False once the view is wedged: nothing is sent any more.
         package var mayChange = true
+        /// The position that this replica has reported at the wedge.
+        var receivedAtWedge: UInt64?
         /// True if the view has too few replicas: nothing is sent.
         var isSuspended: Bool
         /// True if a view could begin without any replica of this one: then nothing is delivered without a lease.

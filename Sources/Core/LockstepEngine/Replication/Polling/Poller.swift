@@ -23,6 +23,8 @@ package final class Poller: SerialExecutor {
     package let progress = PollerProgress()
     package let lease: Lease
     let lags: LagBoard
+    /// The things that the node keeps for its next incarnation.
+    let retained: RetainedState
     let loopLock = LoopLock()
     /// Decides which thread may touch the replicas. The poller releases this lock between turns too, for threads that only read.
     let stateLock = LoopLock()
@@ -62,8 +64,9 @@ package final class Poller: SerialExecutor {
 
     init(
         index: Int = 0, home: PollerHome = PollerHome(), waker: FabricWaker, lease: Lease = Lease(),
-        lags: LagBoard = LagBoard()
+        lags: LagBoard = LagBoard(), retained: RetainedState = RetainedState()
     ) {
+        self.retained = retained
         self.lags = lags
         self.index = index
         self.home = home

@@ -124,8 +124,15 @@ extension PollerLoop {
         let part =
             groupIndex == CatalogueGroup.index
             ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
-        if let part {
+        if var part {
+            let copy = engine.value.hadReplica ? nil : copyToResume(of: group)
+            if let copy {
+                engine.value.awaitOwnCopy()
+                part.change = catalogue.state.change(of: part, in: view, resuming: copy, of: group)
+            }
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
+            if let snapshot = copy?.snapshot { restore(groupIndex, from: snapshot, at: 0) }
+            if engine.value.hasState { poller.retained[group] = nil }
             groupTable.value.connect(part.groupNumber, to: groupIndex)
             groupTable.value.noteChanged(groupIndex)
             if engine.value.needsState {
@@ -134,13 +141,17 @@ extension PollerLoop {
                 beginTransfers()
             }
         } else if catalogue.state.isLost(group) {
+            // A node may still bring a copy of a group that has not begun in this cluster.
+            guard catalogue.state.hasBegun(group) else { return engine.value.queue.refuse(because: .stateLost(group)) }
             engine.value.fail(LockstepError.stateLost(group))
         } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
             engine.value.fail(LockstepError.outvoted(group))
         } else if catalogue.state.durable(group)?.stage == .recovering {
             engine.value.becomeSpare(of: nil)
         } else if catalogue.state.isSpare(in: group, of: view) {
-            engine.value.becomeSpare(of: catalogue.state.replicasElsewhere(of: group, in: view))
+            let replicas = catalogue.state.replicasElsewhere(of: group, in: view)
+            if replicas != nil { poller.retained[group] = nil }
+            engine.value.becomeSpare(of: replicas)
         }
     }
 
@@ -307,6 +318,11 @@ extension PollerLoop {
         else {
             return snapshot.finish()
         }
+        restore(groupIndex, from: snapshot, at: position)
+    }
+
+    private func restore(_ groupIndex: Int, from snapshot: ReplicaSnapshot, at position: UInt64) {
+        guard let engine = groupTable.value[groupIndex] else { return }
         do throws(ProtocolError) {
             try engine.value.restore(from: snapshot, at: position) { [poller] attempt, result in
                 poller.run { $0.finishRestoring(groupIndex, attempt, result) }
@@ -349,6 +365,7 @@ extension PollerLoop {
             return requestStateAgain(groupIndex, wasInterrupted: false)
         case .success:
             engine.value.finishRestoring()
+            poller.retained[group] = nil
             beginTransfers()
         case .failure(is StateInterruption): return requestStateAgain(groupIndex, wasInterrupted: true)
         case .failure(let error as LockstepError) where error.code == .incompatible:

@@ -571,7 +571,7 @@ package final class PollerLoop {
         guard let engine = groupTable.value[groupIndex],
             let placement = catalogue.state.placement(of: engine.value.group, in: view)
         else { return nil }
-        return GroupStatus(
+        var status = GroupStatus(
             group: engine.value.group,
             isActive: engine.value.isActive,
             poller: poller.index,
@@ -590,6 +590,8 @@ package final class PollerLoop {
             divergence: replica.figures.divergence,
             storage: log.flatMap { catalogue.state.durable($0.group)?.status(of: $0) }
         )
+        status.stateLoss = catalogue.state.stateLoss(of: engine.value.group)
+        return status
     }
 
     /// Ends every group. With `deliversTheRest`, first delivers the messages that can still be delivered.

@@ -21,6 +21,9 @@ package final class Pollers: Sendable {
     package let bulk: BulkStore?
     /// The time for which a view may wait for further groups of the node.
     package let waitLimits: ViewWaitLimits
+    /// The things that the node keeps for its next incarnation.
+    package let retained: RetainedState
+    package let holds: HoldLease
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -33,8 +36,11 @@ package final class Pollers: Sendable {
     /// Creates one poller for each channel of the region.
     package init(
         _ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil,
-        waitLimits: ViewWaitLimits = ViewWaitLimits(), lagLimits: LagLimits = LagLimits()
+        waitLimits: ViewWaitLimits = ViewWaitLimits(), lagLimits: LagLimits = LagLimits(),
+        retained: RetainedState = RetainedState()
     ) {
+        self.retained = retained
+        holds = HoldLease(retained)
         self.waitLimits = waitLimits
         self.log = log
         self.bulk = bulk
@@ -42,7 +48,7 @@ package final class Pollers: Sendable {
         let lease = Lease()
         let lags = LagBoard(lagLimits, log: log)
         all = homes.enumerated().map { index, home in
-            Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags)
+            Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags, retained: retained)
         }
         tasks = all.map { PollerTasks($0) }
         log?.clock.withLock { $0 = clock }
@@ -74,16 +80,11 @@ package final class Pollers: Sendable {
             $0.groups[group] = nil
             $0.indices[groupIndex] = nil
         }
+        retained[group] = nil
     }
 
     /// The poller of a group; the first if the node does not host it.
     package func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }
-
-    /// The state that this node would give up if it left its view.
-    package var stake: Stake {
-        if log?.votes.isEmpty == false { return .durable }
-        return placed.withLock { Array($0.groups.keys) }.contains { log?[$0] == nil } ? .memory : .nothing
-    }
 
     func poller(ofGroupAt groupIndex: Int) -> Poller { placed.withLock { $0.indices[groupIndex] } ?? first }
 
@@ -144,6 +145,20 @@ extension Pollers {
             report.lacksGroups = loops.first?.lacksGroups == true
             then(report)
         }
+    }
+
+    /// Ends every group, because the node is out of its cluster. A node that joins again keeps copies of its groups in memory.
+    ///
+    /// - Parameter hasAccepted: True if this node has accepted a successor of its view.
+    package func end(_ exclusion: Exclusion, because error: LockstepError, hasAccepted: Bool) {
+        // An excluded member delivers nothing more: only the others know the trims.
+        guard exclusion != .left, !error.isFinal else {
+            return runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
+        }
+        let leaveCopies: @Sendable (PollerLoop) -> Void = { loop in
+            loop.leaveCopies(andFail: error, isLastView: !hasAccepted && exclusion == .abandoned(view: loop.view.number))
+        }
+        runInOrder(leaveCopies, then: retained.beginCapture())
     }
 
     /// Ends a view at its trims, and begins the next on all pollers.

@@ -1,0 +1,145 @@
+import LockstepLog
+import LockstepProtocol
+import Logging
+
+// Records and changes the voters of a cluster of several hosts.
+extension Membership {
+    /// The time between two requests for other voters. A request ends with its view.
+    private static let requestPause = Duration.milliseconds(20)
+
+    /// Records the voters of a view in this node's memory and in its directory, and then tells the machine.
+    func record(votersOf view: MembershipView) {
+        guard let voters = view.voters else { return }
+        let pollers = resources.pollers
+        if pollers.retained.voters?.latest.addresses != voters.latest.addresses { warnOfSeeds(unlike: voters) }
+        pollers.retained.voters = voters
+        let bytes = WireWriter.bytes(ofPlain: voters)
+        guard let log = pollers.log, Swift.exchange(&writtenVoters, with: bytes) != bytes || voters.isChanging else {
+            return machine.noteVotersRecorded(in: view.number)
+        }
+        log.write { store in
+            if store.manifest.voters != bytes { try store.change { $0.voters = bytes } }
+        } then: { [weak self] failure in
+            // A failed write ends the node.
+            if failure == nil { self?.tell { $0.machine.noteVotersRecorded(in: view.number) } }
+        }
+    }
+
+    private func warnOfSeeds(unlike voters: Voters) {
+        let seeds = configuration.seeds.map(\.description).sorted()
+        guard seeds != voters.latest.addresses else { return }
+        logger.warning(
+            "the voters are no longer this node's seeds; make them the seeds of all nodes",
+            metadata: ["voters": "\(listed(voters.latest.addresses))", "seeds": "\(listed(seeds))"])
+    }
+
+    /// Gives a member a vote, and returns when a majority has recorded that.
+    func addVoter(_ member: ClusterView.Member, by deadline: Int64) async throws {
+        guard let voter = member.voter else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "\"\(member.name)\" is a reader, and cannot vote. Restart it with another role, and admit it again.")
+        }
+        try await changeVoters(by: deadline) { voters in
+            voters.contains { $0.address == voter.address } ? voters : voters + [voter]
+        }
+    }
+
+    /// Takes the vote from a node, and returns when a majority has recorded that. It does nothing for a node without a vote.
+    ///
+    /// - Parameter name: The voter's name, or its address.
+    func removeVoter(_ name: String, by deadline: Int64) async throws {
+        try await changeVoters(by: deadline) { try self.voters($0, without: name) }
+    }
+
+    /// Throws unless the members that this node hears are a majority of the voters without a node.
+    func checkRemoval(of name: String) throws {
+        if let voters = machine.view.voters { _ = try self.voters(voters.latest.voters, without: name) }
+    }
+
+    private func voters(_ voters: [Voter], without name: String) throws(LockstepError) -> [Voter] {
+        let rest = voters.filter { !$0.isCalled(name) }
+        let present = rest.filter { heardAddresses.contains($0.address) }
+        guard 2 * present.count > rest.count else {
+            let advice = rest.isEmpty ? "Admit another voter first." : "Start the missing voters, or remove them first."
+            throw LockstepError(
+                .notExecuted,
+                """
+                "\(name)" stays a voter: the voters would be \(listed(rest.map(\.label))), and those that run \
+                (\(listed(present.map(\.label)))) would be no majority. \(advice)
+                """)
+        }
+        return rest
+    }
+
+    private var heardAddresses: Set<String> {
+        Set(machine.view.members.filter { !machine.suspects.contains($0.peer) }.compactMap(\.voter?.address))
+    }
+
+    /// Asks the members for other voters until `change` leaves the established voters as they are.
+    private func changeVoters(by deadline: Int64, _ change: ([Voter]) throws -> [Voter]) async throws {
+        while let voters = machine.view.voters {
+            if let ending { throw ending }
+            if !voters.isChanging {
+                let wanted = try change(voters.latest.voters)
+                guard wanted != voters.latest.voters else { return }
+                let view = machine.view
+                machine.noteWanted(wanted, in: view.number)
+                for member in view.members where member != me {
+                    rendezvous.mesh.send(.wantedVoters(wanted, view: view.number), to: member.incarnation)
+                }
+            }
+            guard now() < deadline else {
+                throw LockstepError(
+                    .outcomeUnknown,
+                    "The voters have not changed in time. Check with `lockstep status` that a majority runs, and repeat the command."
+                )
+            }
+            try await sleep(for: Self.requestPause)
+        }
+    }
+
+    /// Takes voters out without a majority, and leaves the view for a new cluster.
+    func forget(_ names: [String], among voters: Voters) throws {
+        for name in names {
+            guard let voter = voters.all.first(where: { $0.isCalled(name) }) else {
+                throw LockstepError(
+                    .invalidConfiguration, "No voter is called \"\(name)\": `lockstep status` lists the voters.")
+            }
+            guard !heardAddresses.contains(voter.address) else {
+                throw LockstepError(
+                    .invalidConfiguration,
+                    "The member \"\(name)\" is still responding: let it leave, or end its process.")
+            }
+        }
+        let rest = voters.all.filter { voter in !names.contains(where: voter.isCalled) }
+        guard !machine.hasMajority, !rest.isEmpty, configuration.rejoin == .automatically else {
+            throw LockstepError(
+                .invalidConfiguration,
+                """
+                Nothing is forgotten. With a majority, use `lockstep remove`. Without one, give the command to a remaining voter \
+                whose `rejoin` is `.automatically`.
+                """)
+        }
+        logger.warning("voters are forgotten", metadata: ["voters": "\(listed(names))"])
+        resources.pollers.retained.voters = voters.proposing(rest).established()
+        depart(because: .givesWay(to: rest.map(\.label)))
+    }
+}
+
+extension Voter {
+    func isCalled(_ text: String) -> Bool { name == text || address == text }
+}
+
+extension NodeLog {
+    /// The voters that the data directory has recorded.
+    func recordedVoters() throws(LockstepError) -> Voters? {
+        guard let bytes = store.manifest.voters else { return nil }
+        // The manifest has a checksum, so only a directory that another program has written gets here.
+        guard let voters: Voters = try? WireReader.value(in: bytes), voters.isValid else {
+            throw LockstepError(
+                .incompatible, "The voters in \"\(store.disk.path)\" cannot be read. Replace the data directory.")
+        }
+        return voters
+    }
+}

@@ -1,0 +1,71 @@
+import LockstepProtocol
+import Synchronization
+
+/// The things that a node keeps in memory from one incarnation to the next.
+package final class RetainedState: Sendable {
+    private struct State {
+        var voters: Voters?
+        var copies: [GroupID: RetainedCopy] = [:]
+        var capturesLeft = 0
+        var holders: [WeakHolder] = []
+    }
+
+    private struct WeakHolder {
+        weak var holder: (any Holder)?
+    }
+
+    private let state = Mutex(State())
+
+    package init() {}
+
+    /// The voters of the node's last view; nil on one host, and before the first view.
+    package var voters: Voters? {
+        get { state.withLock(\.voters) }
+        set { state.withLock { $0.voters = newValue } }
+    }
+
+    /// The code that runs under the node's holds.
+    var holders: [any Holder] { state.withLock { $0.holders.compactMap(\.holder) } }
+
+    func add(_ holder: any Holder) { state.withLock { $0.holders.append(WeakHolder(holder: holder)) } }
+
+    // MARK: - Copies
+
+    /// The copy of a group in memory that an earlier incarnation has left.
+    subscript(group: GroupID) -> RetainedCopy? {
+        get { state.withLock { $0.copies[group] } }
+        set {
+            let previous = state.withLock { exchange(&$0.copies[group], with: newValue) }
+            // Freeing a large state takes long.
+            guard previous?.snapshot != nil else { return }
+            BlockingThread.run(named: "lockstep-state") { withExtendedLifetime(previous) {} }
+        }
+    }
+
+    /// Notes that a copy is being captured on another thread. Returns the closure that notes the end of that work.
+    func beginCapture() -> @Sendable () -> Void {
+        state.withLock { $0.capturesLeft += 1 }
+        return { [self] in state.withLock { $0.capturesLeft -= 1 } }
+    }
+
+    /// Returns when all copies of an incarnation are captured, or at a deadline. A replica that is stuck leaves no copy.
+    package func waitForCaptures(until deadline: Int64) async {
+        while state.withLock({ $0.capturesLeft > 0 }), now() < deadline {
+            guard await sleepUnlessCancelled(for: .milliseconds(1)) else { return }
+        }
+    }
+}
+
+/// A group in memory as a node had it at the end of an incarnation.
+struct RetainedCopy: Sendable {
+    var summary: CopySummary
+    /// The replicas of the group's last view.
+    let replicas: [ClusterView.Member]
+    /// Nil if the node had no replica with the state.
+    var snapshot: ReplicaSnapshot?
+
+    mutating func dropState() {
+        snapshot = nil
+        summary.updates = nil
+    }
+}
