@@ -368,7 +368,7 @@ let package = Package(
             ]),
         // The node that Tests/System/storage starts.
         .program("Lab/LockstepStorageFixture", ["LockstepSettings", "LockstepStorage", .logging]),
-        .swift("Lab/LockstepTestSupport", ["LockstepProcesses"]),
+        .swift("Lab/LockstepTestSupport", ["CLockstep", "LockstepProcesses"]),
 
         // Tests. A target has at most about 4,000 lines, because a changed declaration recompiles all of it. `Lockstep` stands for
         // all layers of the core.
@@ -379,7 +379,7 @@ let package = Package(
         .tests("Core/LockstepClientTests", ["LockstepFixtures"]),
         .tests("Core/LockstepCollectionsTests", ["Lockstep", "LockstepCoreTesting"]),
         .tests("Core/LockstepControlPlaneTests", ["LockstepFixtures", .logging]),
-        .tests("Core/LockstepDurabilityTests", ["LockstepFixtures"]),
+        .tests("Core/LockstepDurabilityTests", ["LockstepFixtures", "LockstepTestSupport"]),
         .tests("Core/LockstepEncodingTests", ["LockstepFixtures"]),
         .tests(
             "Core/LockstepFabricTests",

@@ -17,7 +17,7 @@ struct LabCommand: AsyncParsableCommand {
             """,
         subcommands: [
             SimCommand.self, SoakCommand.self, ReductionsCommand.self, WorkerCommand.self,
-            ClientCommand.self, GalleryMember.self,
+            ClientCommand.self, GalleryMember.self, ContenderCommand.self,
         ]
     )
 }

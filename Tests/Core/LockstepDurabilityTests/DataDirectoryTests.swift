@@ -2,6 +2,7 @@ import CLockstep
 import Foundation
 import LockstepCoreTesting
 import LockstepLog
+import LockstepTestSupport
 import Testing
 
 @testable import Lockstep
@@ -145,11 +146,7 @@ struct DataDirectoryTests {
     @Test("A data directory of a newer format is refused")
     func newerFormat() async throws {
         try await DurableCluster.with { cluster in
-            let words: [UInt64] = [32, Manifest.format + 1, 1]
-            try FileManager.default.createDirectory(
-                atPath: cluster.directory(of: "a"), withIntermediateDirectories: true)
-            try ([UInt64(lockstep_crc32c(0, words, 24))] + words).withUnsafeBytes { Data($0) }
-                .write(to: URL(filePath: cluster.directory(of: "a") + "/manifest-a"))
+            try makeDataDirectory(ofFormat: Manifest.format + 1, at: cluster.directory(of: "a"))
             #expect(await code { _ = try await cluster.start("a") } == .incompatible)
         }
     }

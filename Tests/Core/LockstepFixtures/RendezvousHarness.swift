@@ -99,12 +99,12 @@ extension SharedMemoryRegion {
 
 extension Rendezvous {
     var rank: Int? {
-        if case .founded(let rank, _) = outcome { rank } else { nil }
+        if case .founded(let rank, _, _) = outcome { rank } else { nil }
     }
 
     var members: [MeshNode] {
         switch outcome {
-        case .founded(_, let members), .candidate(_, let members): members
+        case .founded(_, let members, _), .candidate(_, let members): members
         }
     }
 }

@@ -20,6 +20,9 @@ struct FirstSeedTests {
     @Test("A majority of simulated hosts recovers without an operator")
     func recovery() { #expect(RecoverySimulation(seed: 1).run().violation == nil) }
 
+    @Test("Faults that aim at the holder of a lock make no second holder and no second cluster")
+    func quorum() { #expect(QuorumSimulation(seed: 1).run().violation == nil) }
+
     @Test("Healthy members serve while one member has a lossy link")
     func lastingFault() { #expect(LastingSimulation(LastingScenario(.lossyLink), seed: 1).run().violation == nil) }
 

@@ -12,7 +12,7 @@ struct CutOffTests {
     @Test("A holder's closure is cancelled after its node's lease expires")
     func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
-            let scopes = Scopes(holdTimeout: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
+            let scopes = Scopes(in: nil, holdTimeout: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
             let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
             let running = Task {
                 await code {
@@ -30,7 +30,7 @@ struct CutOffTests {
     @Test("A closure that returns after its hold expired throws `lost`")
     func expiredHoldThrowsLost() async throws {
         let time = Shared(Duration.zero)
-        let scopes = Scopes(holdTimeout: .seconds(3600)) { time.withLock { $0 } }
+        let scopes = Scopes(in: nil, holdTimeout: .seconds(3600)) { time.withLock { $0 } }
         let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
         #expect(try await scopes.run(grant, of: "x") { 5 } == 5)
         let failure = await code {
@@ -40,9 +40,9 @@ struct CutOffTests {
     }
 
     /// The lease of the next incarnation is fresh, so it cannot reveal the loss.
-    @Test("A closure whose lock was granted before an exclusion is cancelled, even if it begins afterwards")
+    @Test("A closure whose lock was granted before an exclusion does not begin afterwards")
     func grantOfAFormerIncarnation() async throws {
-        let scopes = Scopes(holdTimeout: .seconds(3600)) { .zero }
+        let scopes = Scopes(in: nil, holdTimeout: .seconds(3600)) { .zero }
         let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: scopes.exclusionCount)
         scopes.noteExclusion()
         #expect(
@@ -61,7 +61,7 @@ struct CutOffTests {
     @Test("A silent member keeps its lock for the grace period, and a dead member does not", arguments: [true, false])
     func isKeptForAWhileIfItsHolderMayNotKnow(isSilent: Bool) async throws {
         var options = Coordination.Options()
-        options.grace = .milliseconds(300)
+        options.grace = .seconds(2)
         try await withCoordinations(of: 1, options) { coordinations, nodes in
             let group = coordinations[0].coordinator.group
             _ = try await coordinations[0].lock("x").acquire()
@@ -80,7 +80,7 @@ struct CutOffTests {
     @Test("A member without a majority loses its lock, and a new request times out")
     func endsWithoutTheOthers() async throws {
         var options = Coordination.Options()
-        options.grace = .seconds(1)
+        options.grace = .seconds(2)
         try await withCoordinations(of: 3, options, isOneHost: false) { coordinations, nodes in
             let held = await code {
                 try await coordinations[0].lock("x").withLock { _ in

@@ -1,4 +1,3 @@
-import CLockstep
 import Foundation
 import LockstepTestSupport
 import LockstepTesting
@@ -6,14 +5,6 @@ import Testing
 
 @Suite("A directory of an older format", .timeLimit(.minutes(3)))
 struct OlderFormatTests {
-    /// Makes a directory whose manifest has only a header, with the words checksum, size, format and revision.
-    private func makeDirectory(ofFormat format: UInt64, at path: String) throws {
-        let words: [UInt64] = [32, format, 1]
-        let header = [UInt64(lockstep_crc32c(0, words, 24))] + words
-        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        try header.withUnsafeBytes { Data($0) }.write(to: URL(filePath: "\(path)/manifest-a"))
-    }
-
     @Test(
         "No command takes it for a new directory",
         arguments: [
@@ -24,7 +15,7 @@ struct OlderFormatTests {
         ])
     func refusal(command: [String], subfolder: String) async throws {
         let folder = try TemporaryFolder()
-        try makeDirectory(ofFormat: 4, at: "\(folder.path)/\(subfolder)")
+        try makeDataDirectory(ofFormat: 4, at: "\(folder.path)/\(subfolder)")
         let before = try FileManager.default.subpathsOfDirectory(atPath: folder.path)
 
         let run = try await CommandRun(command + [folder.path])

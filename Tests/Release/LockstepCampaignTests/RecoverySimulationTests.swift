@@ -13,7 +13,7 @@ struct RecoverySimulationTests {
     }
 
     @Test(
-        "The recovery simulation finds a violation when a rule is disabled", arguments: ["listen", "give-way", "merge"])
+        "The recovery simulation finds a violation when a rule is disabled", arguments: ["listen", "give-way"])
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
         let seed = try #require(

@@ -122,6 +122,8 @@ struct FailureDetector {
 
     private mutating func listen(to peer: Peer) {
         guard var state = peers[peer.index] else { return }
+        // The row of a member that has left never changes again, like the row of a dead process.
+        if state.row.hasLeft { state.isDead = true }
         if rules.contains(.hearing) {
             let echo = Int64(clamping: state.row.echo(of: me).beat)
             if echo > state.heardAt, echo <= awake {

@@ -33,7 +33,7 @@ package struct MembershipLayout: Hashable, Sendable {
     var heartbeat: Int { start + 8 }
     /// The members that this node does not hear: a hint.
     var suspects: Int { start + 16 }
-    /// 1 when this node wants to leave.
+    /// 1 when this node wants to leave, and 2 when it has left without a view.
     var leaving: Int { start + 24 }
     /// 1 when this node is a learner that is up to date and wants to be a member, with its record.
     var ready: Int { start + 32 }

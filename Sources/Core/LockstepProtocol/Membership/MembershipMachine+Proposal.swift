@@ -12,7 +12,7 @@ extension MembershipMachine {
     /// host this member alone votes, and has accepted nothing.
     var leavesWithoutView: Bool {
         guard role == .member, own.reader.isLeaving else { return false }
-        guard view.voters == nil else { return !view.isMajority { $0 != me } }
+        guard view.voters == nil else { return !view.isMajority { $0 != me && !dead.contains($0.peer) } }
         return !hasAccepted && view.members.allSatisfy { view.votes($0) == ($0 == me) }
             && leavers(among: view.members).isEmpty
     }

@@ -116,6 +116,9 @@ package struct MembershipMachine: ~Copyable {
         }
     }
 
+    /// True if so many voters have ended for good that this view can never have a majority again.
+    package var isDefunct: Bool { view.voters != nil && !view.isMajority { !dead.contains($0.peer) } }
+
     /// True while this node is a member that installs a view or ends one.
     package var isChangingView: Bool { role == .member && phase != .running }
 
@@ -273,7 +276,10 @@ package struct MembershipMachine: ~Copyable {
         if let later, role == .member { return end(.forgotten(view: later)) }
         if let decision = publishedDecision() { return settle(decision) }
         if let later { return end(.forgotten(view: later)) }
-        if leavesWithoutView { return end(.left) }
+        if leavesWithoutView {
+            own.write(2, at: layout.leaving)
+            return end(.left)
+        }
         // Rule 9: a learner follows the decisions, view after view, until one includes it.
         guard role == .member else { return false }
         switch phase {

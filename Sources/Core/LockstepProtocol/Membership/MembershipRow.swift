@@ -10,6 +10,7 @@ struct MembershipRow {
     var suspects: PeerSet { PeerSet(bits: peerRegion.loadAcquiring(layout.suspects)) }
     var dead: PeerSet { PeerSet(bits: peerRegion.loadAcquiring(layout.dead)) }
     var isLeaving: Bool { peerRegion.loadAcquiring(layout.leaving) == 1 }
+    var hasLeft: Bool { peerRegion.loadAcquiring(layout.leaving) == 2 }
     var stall: UInt64 { peerRegion.loadAcquiring(layout.stall) }
     var wallClock: UInt64 { peerRegion.loadAcquiring(layout.wallClock) }
     var timeout: Int64 { Int64(clamping: peerRegion.loadAcquiring(layout.timeout)) }

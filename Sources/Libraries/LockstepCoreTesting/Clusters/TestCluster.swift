@@ -305,9 +305,8 @@ public final class TestCluster: Sendable {
             throw TestClusterError(
                 "Only \(running.count + starting.count) of \(count) nodes would run. Start a majority in one call.")
         }
-        guard isDurable || !majority.isEmpty || starting.count == count else {
-            throw TestClusterError(
-                "A cluster in memory cannot get a lost majority back. Call `restart`, or make it durable.")
+        guard isDurable || !running.isEmpty || starting.count == count else {
+            throw TestClusterError("A cluster without data directories begins with all its nodes. Call `restart`.")
         }
         let nodes = try await join(starting, logger)
         state.withLock { state in for node in nodes { state.running[node.configuration.name] = node } }

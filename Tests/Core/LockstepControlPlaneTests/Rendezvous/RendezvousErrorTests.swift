@@ -42,7 +42,7 @@ struct RendezvousErrorTests {
     @Test("A node that expects another cluster size is rejected")
     func allExpectTheSameNumber() async throws {
         let error = try await refusal { RendezvousNode("c", in: $0, expecting: 3) }
-        guard case .expectedMismatch(let detail) = error else { throw error ?? .rejected("it joined") }
+        guard case .mismatch(let detail) = error else { throw error ?? .rejected("it joined") }
         #expect(detail.contains("expects 3 ") && detail.contains("expect 2:"))
     }
 

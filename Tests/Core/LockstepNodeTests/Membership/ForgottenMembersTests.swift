@@ -9,7 +9,7 @@ import Testing
 struct ForgottenMembersTests {
     /// Nodes that know each other by TCP alone, so that the kernel does not report their deaths.
     private func cluster(of size: Int) -> ClusterFixture {
-        ClusterFixture(size: size, seeds: NodeAddress.free(1), failureTimeout: .seconds(3))
+        ClusterFixture(size: size, seeds: NodeAddress.free(size), failureTimeout: .seconds(1))
     }
 
     /// Asks again until the silence of the members has lasted for long enough.
@@ -32,7 +32,8 @@ struct ForgottenMembersTests {
         try await forget(["a", "b"], at: nodes[2])
         let view = try await nodes[2].view { $0.members.count == 1 }
         #expect(view.members.map(\.name) == ["c"])
-        #expect(try await ledgers[2].deposit(1, to: "x") == 6)
+        #expect(nodes[2].membership.voters == ["c"])
+        #expect(try await ledgers[2].group.outlivingInterruptions { try await ledgers[2].balance(of: "x") } == 5)
         await leave(nodes)
     }
 
@@ -44,13 +45,13 @@ struct ForgottenMembersTests {
         for node in nodes.dropLast(2) { await node.membership.leave(isAbrupt: true) }
         try await forget(["a", "b", "c"], at: nodes[4])
         for node in nodes.suffix(2) { _ = try await node.view { $0.members.map(\.name) == ["d", "e"] } }
-        #expect(try await ledgers[3].deposit(1, to: "x") == 6)
+        #expect(try await ledgers[3].group.outlivingInterruptions { try await ledgers[3].balance(of: "x") } == 5)
         await leave(nodes)
     }
 
     @Test("A node cannot join with the name of a living member")
     func theNameOfALivingOneIsRefused() async throws {
-        let cluster = cluster(of: 2)
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(1))
         let nodes = try await cluster.found()
         #expect(await code { _ = try await cluster.join("b") } == .nameTaken)
         await leave(nodes)
@@ -58,7 +59,7 @@ struct ForgottenMembersTests {
 
     @Test("A member that is still heard cannot be forgotten", .onOwnThreads)
     func areNotForgottenWhileTheyAreHeard() async throws {
-        let cluster = cluster(of: 2)
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(2))
         let nodes = try await cluster.found()
         for name in ["a", "b", "c"] {
             #expect(await code { try await nodes[0].membership.forget([name]) } == .invalidConfiguration, "\(name)")

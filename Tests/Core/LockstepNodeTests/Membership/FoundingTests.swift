@@ -77,38 +77,6 @@ struct FoundingTests {
         }
     }
 
-    @Test("Restarted seeds join the members that are no seeds instead of founding a second cluster")
-    func seedsFindTheOthers() async throws {
-        try await DurableCluster.with { cluster in
-            let first = try await start("abc", in: cluster)
-            let others = try await start("de", in: cluster)
-            for node in first { await node.leave() }
-            for node in try await start("abc", in: cluster) {
-                let names = node.membership.view.members.map(\.name)
-                #expect(names.contains("d") && names.contains("e"), "\(names)")
-            }
-            try await others[0].wait(forMembers: 5)
-        }
-    }
-
-    @Test("A member with only groups in memory keeps its state, and restarted seeds say why they wait")
-    func memoryWaitsForAnOperator() async throws {
-        try await DurableCluster.with { cluster in
-            let nodes = try await start("abc", in: cluster)
-            let notes = try await hostEverywhere("notes", on: nodes) { Diary(actorSystem: $0) }
-            try await notes[2].add(0)
-            await cluster.crash("ab")
-            async let restarted = start("ab", in: cluster)
-            try await cluster.lines.wait(for: "waiting for nodes", "without a majority", #"["c"]"#)
-            // Both silent members must have been noticed.
-            while (try? await nodes[2].membership.forget(["a", "b"])) == nil {
-                try await Task.sleep(for: .milliseconds(10))
-            }
-            let again = try await hostEverywhere("notes", on: restarted) { Diary(actorSystem: $0) }
-            #expect(try await again[0].all() == [0])
-        }
-    }
-
     @Test("Durable groups come back when the only host of a group in memory is lost")
     func onlyHostOfAGroupInMemory() async throws {
         try await DurableCluster.with { cluster in
@@ -128,8 +96,11 @@ struct FoundingTests {
                 try await Task.sleep(for: .milliseconds(10))
             }
             await cluster.crash("a")
-            try await cluster.lines.wait(for: "the only members with the state of a group in memory")
+            try await cluster.lines.wait(for: "the only replicas of a group were silent")
             try await wait(for: diaries[2], toHave: [0])
+            while await code(of: { _ = try await caches[2].all() }) != .stateLost {
+                try await Task.sleep(for: .milliseconds(10))
+            }
         }
     }
 

@@ -34,6 +34,12 @@ extension Membership {
         reports.cancel()
     }
 
+    /// Lets this node leave without a hand-over whenever it is asked to, because no member can take its state any more.
+    func giveUpHandOver() {
+        if !handedOver.isAnswered { handedOver.succeed(()) }
+        if leaveAlarm != nil { wantsToLeave = true }
+    }
+
     /// Asks the other members to go on without this node, waits until they do, and closes its connections. If they lack a majority, the
     /// node goes all the same.
     ///

@@ -14,7 +14,10 @@ extension Membership {
             resources.pollers.wedge(view: view) { report in self.tell { $0.machine.noteWedged(report) } }
         case .install(let installation): install(installation)
         case .formed(let view): logger.debug("every member has the view", metadata: ["view": "\(view)"])
-        case .excluded(let exclusion): end(exclusion)
+        case .excluded(let exclusion):
+            // A sleeping member would otherwise read this node's last words only with its next heartbeat.
+            fabric.notify(machine.view.peers, of: Doorbell.all) { true }
+            end(exclusion)
         case .majority(let isHeard): noteMajority(isHeard)
         case .suspects(let peers):
             log(.info, "members are not heard", naming: peers)

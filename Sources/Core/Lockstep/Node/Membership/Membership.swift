@@ -204,6 +204,7 @@ public actor Membership {
         let formerPressure = machine.diskPressure
         resources.pollers.reportLags(to: &machine)
         compareClocks()
+        if machine.isDefunct { giveUpHandOver() }
         machine.noteLeaving(wantsToLeave && resources.pollers.holds.revoke())
         let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())
