@@ -6,6 +6,8 @@ imagePullSecrets: []
 # The secret with the folder `secret` of `lockstep setup`. By default it has the name of the release.
 secret: ""
 replicas: 3
+# The number of pods that vote, counted from NAME-0. In a running cluster, admit or remove those pods before you change it.
+voters: 3
 # Further settings of the nodes, such as LOCKSTEP_RECOVERY_WINDOW. They override those of the chart.
 settings: {}
 

@@ -99,16 +99,17 @@ package final class ProcessCluster {
 
     private func start(_ number: Int) throws {
         let name = Self.name(of: number)
-        let address = address(of: number)
-        // A newcomer asks the members that run, and members of the first view ask each other.
-        let seeds = number < setup.members ? firstAddresses : members.prefix(setup.members).map(\.address)
+        // A newcomer takes the place of a voter that has ended.
+        let taken = Set((members + ending).map(\.address))
+        let vacant = number < setup.members ? nil : firstAddresses.first { !taken.contains($0) }
+        let address = vacant ?? address(of: number)
         let words = MemberArguments.words([
             "cluster": self.name, "name": name, "expecting": "\(setup.members)", "parent": "\(getpid())",
             "pollers": "\(setup.pollers)", "callers": "\(setup.callers)", "state": "\(setup.stateBytes)",
             "shares": setup.sharesMore ? "1" : "0", "mixed": setup.mixesCalls ? "1" : "0",
             "canary": setup.usesCanary ? "1" : "0", "data": setup.dataFolder.map { "\($0.path)/\(name)" } ?? "",
             "strict": setup.isStrict ? "1" : "0",
-            "listen": setup.isOverTCP ? address : "", "seeds": seeds.joined(separator: ","),
+            "listen": setup.isOverTCP ? address : "", "seeds": firstAddresses.joined(separator: ","),
         ])
         let process = try ChildProcess("/proc/self/exe", [WorkerProgram.command] + words)
         members.append(

@@ -78,7 +78,8 @@ public final class Coordination: Sendable {
         self.scopes = scopes
         requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.noteExclusion() }
         coordinator.group.register(scopes)
-        scopes.afterEachIncarnation { [weak declaration] in declaration?.openGates(after: coordinator.group.incarnation) }
+        scopes.afterEachIncarnation { [weak declaration] in declaration?.openGates(after: coordinator.group.incarnation)
+        }
         declaration?.openGates()
     }
 
@@ -87,7 +88,8 @@ public final class Coordination: Sendable {
         let grace = options.grace?.clamped ?? configuration.failureTimeout * 5
         guard grace >= configuration.failureTimeout else {
             throw LockstepError(
-                .invalid, "`grace` is \(grace); it must be at least `failureTimeout`, which is \(configuration.failureTimeout).")
+                .invalid,
+                "`grace` is \(grace); it must be at least `failureTimeout`, which is \(configuration.failureTimeout).")
         }
         guard options.sessionLimit >= .zero else {
             throw LockstepError(.invalid, "`sessionLimit` is \(options.sessionLimit); it must not be negative.")

@@ -35,16 +35,15 @@ struct MembersCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Let a cluster that has lost its quorum continue without the lost members.",
             discussion: """
-                A silent member on another host may be dead, or may only be cut off by the network. The remaining \
-                members cannot tell which, so they wait if they are not a majority. This command tells the nodes on \
-                this host that the named members are dead.
+                This is the last resort. A silent voter on another host may be dead, or may only be cut off by the \
+                network, so the remaining nodes wait if they are not a majority. If you can, start empty nodes at the \
+                addresses of the lost voters instead.
 
-                First make sure that they are: stop their processes or turn off their hosts. If they still run and \
-                are a majority together, they may have continued by themselves. There are then two clusters (a split \
-                brain) until the two hear from each other, and the updates that one of the clusters has answered in \
-                the meantime are lost.
+                This command takes the named nodes out of the voters without a majority. Run it on the host of one \
+                remaining voter. The remaining nodes then found a new cluster with their state.
 
-                A forgotten member that comes back is refused, and then joins as a new member.
+                First stop the processes of the named nodes, or turn off their hosts. If they still run and are a \
+                majority together, there are two clusters afterwards (a split brain).
                 """)
 
         @Argument(help: "The names of the members, as 'lockstep status' prints them.")

@@ -41,7 +41,7 @@ package struct Setting: Sendable {
         Setting("listen", \.listen, Formats.address.optional, "The address at which other hosts reach this node."),
         Setting(
             "seeds", \.seeds, Formats.seeds,
-            "The addresses at which a node looks for its cluster, the same list on all nodes."),
+            "The addresses of the voters, at which a node looks for its cluster; the same list on all nodes."),
         Setting("fabric", \.fabric, Formats.fabric, default: "auto", "The transport between nodes."),
         Setting(
             "security", \.security, Formats.security, default: "tls",
@@ -68,7 +68,7 @@ package struct Setting: Sendable {
             "The password with which other hosts may read the metrics and the live page. It is never printed."),
         Setting(
             "role", \.role, .choice(["member": .member, "witness": .witness, "reader": .reader]), default: "member",
-            "A member votes and holds replicas, a witness only votes, and a reader only holds replicas."),
+            "A member holds replicas and may vote, a witness only votes, and a reader only holds replicas."),
         Setting(
             "labels", \.labels, Formats.labels,
             "The labels by which replicas are placed, such as `zone`, `rack` and `host`."),

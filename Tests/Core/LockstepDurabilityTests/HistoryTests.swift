@@ -171,6 +171,10 @@ struct HistoryTests {
                 try await Task.sleep(for: .milliseconds(10))
             }
             _ = try await nodes[0].view { $0.members.count == 1 }
+            // The node hosts its group again in the new cluster.
+            while (try? await survivor.group.status())?.storage?.awaited.isEmpty != false {
+                try await Task.sleep(for: .milliseconds(10))
+            }
             try await nodes[0].lifecycle.incarnation.acceptLoss(in: "seats")
             #expect(await code { _ = try await changes.first(1) } == .sessionExpired)
             try await survivor.group.wait { $0.taken() == 0 }

@@ -225,7 +225,7 @@ struct RecoveryTests {
             try await third.add(0)
             await cluster.crash("ab")
             #expect(try await start("ab")[0].add(1) == 2)
-            try await cluster.lines.wait(for: "has no majority, to found a new cluster with")
+            try await cluster.lines.wait(for: "has no majority, for a new cluster with")
             while (try? await third.all()) != [0, 1] { try await Task.sleep(for: .milliseconds(10)) }
         }
     }

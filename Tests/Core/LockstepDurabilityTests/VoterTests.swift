@@ -278,8 +278,8 @@ struct VoterTests {
         }
     }
 
-    @Test("The doctor warns of a voter that is no seed")
-    func voterIsNoSeed() async throws {
+    @Test("The doctor warns of seeds that are no longer the voters")
+    func outdatedSeeds() async throws {
         let addresses = NodeAddress.free(2)
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("ab") {
@@ -287,13 +287,10 @@ struct VoterTests {
                 $0.fabric = .tcp(.plaintext)
                 $0.seeds = [addresses[0]]
             }
-            try await hostDiary(on: nodes)[0].add(0)
+            #expect(await nodes[0].refusal(of: .admit("b")) == nil)
             let address = StatusAddress(cluster: cluster.name, node: "a")
             let problems = try await NodeLog.read(within: .seconds(60)) { try NodeReport.Problem.all(at: address) }
-            #expect(
-                problems.map(\.text).filter { $0.contains("is no seed") } == [
-                    "The member \"b\" votes, and its address \(addresses[1]) is no seed."
-                ])
+            #expect(problems.map(\.advice).contains("Set `seeds` to \(addresses[0]), \(addresses[1]) on all nodes."))
         }
     }
 }

@@ -12,7 +12,9 @@ struct CutOffTests {
     @Test("A holder's closure is cancelled after its node's lease expires")
     func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
-            let scopes = Scopes(in: nil, holdTimeout: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
+            let scopes = Scopes(in: nil, holdTimeout: .milliseconds(50)) { [node = nodes[0]] in
+                node.timeSinceLeaseExpired
+            }
             let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
             let running = Task {
                 await code {

@@ -178,8 +178,8 @@ struct TestClusterTests {
             await #expect(throws: TestClusterError.self) { try await cluster.host("meter") { Meter(actorSystem: $0) } }
             try await cluster.restart()
             try await cluster.crash(["b", "c"])
-            await #expect(throws: TestClusterError.self) { try await cluster.start(["b", "c"]) }
             try await cluster.crash(["a"])
+            await #expect(throws: TestClusterError.self) { try await cluster.start(["b", "c"]) }
             await #expect(throws: TestClusterError.self) { try await cluster.start(["a"]) }
         }
     }

@@ -23,14 +23,14 @@ distributed actor Nameplate {
 @Suite("The members command")
 struct MembersProcessTests {
     private let cluster = "members-\(UInt64.random(in: .min ... .max))"
-    private let seed = NodeAddress(randomLoopbackHost(), port: 7400)
+    private let host = randomLoopbackHost()
 
     private func join(_ name: String) async throws -> Node {
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: 2)
         configuration.fabric = .tcp(.plaintext)
         configuration.failureTimeout = .seconds(3)
-        configuration.seeds = [seed]
-        configuration.listen = name == "a" ? seed : "127.0.0.1:0"
+        configuration.seeds = [7400, 7401].map { NodeAddress(host, port: $0) }
+        configuration.listen = configuration.seeds[name == "a" ? 0 : 1]
         return try await Node.join(configuration)
     }
 

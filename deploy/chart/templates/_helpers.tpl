@@ -9,7 +9,10 @@
 {{- define "lockstep.settings" -}}
 {{- $domain := include "lockstep.domain" . }}
 {{- $seeds := list }}
-{{- range until (int .Values.replicas) }}
+{{- if gt (int .Values.voters) (int .Values.replicas) }}
+{{- fail (printf "voters is %v, and must not exceed replicas, which is %v. Lower voters." .Values.voters .Values.replicas) }}
+{{- end }}
+{{- range until (int .Values.voters) }}
 {{- $seeds = append $seeds (printf "%s-%d.%s:7400" $.Release.Name . $domain) }}
 {{- end }}
 LOCKSTEP_CLUSTER: {{ .Release.Name | quote }}

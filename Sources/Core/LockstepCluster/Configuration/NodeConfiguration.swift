@@ -240,7 +240,8 @@ public struct NodeConfiguration: Sendable, Hashable {
             )
             try Self.require(
                 role.mayVote || !seeds.contains { $0 == listen },
-                "This reader is among its `seeds`, and a reader has no vote. Take it out of the seeds, or give it another role.")
+                "This reader is among its `seeds`, and a reader has no vote. Take it out of the seeds, or give it another role."
+            )
             for seed in seeds {
                 try Self.require(
                     (1...65_535).contains(seed.port), "A seed needs a port from 1 to 65535, and \(seed) has none.")

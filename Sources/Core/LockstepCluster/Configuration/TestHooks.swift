@@ -8,7 +8,9 @@ package final class TestHooks: Sendable, Hashable {
     /// The rules of the founding that hold. A test takes one out, to see that its checker notices.
     package let rules: Rules
 
-    package init(clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter, rules: Rules = .all) {
+    package init(
+        clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter, rules: Rules = .all
+    ) {
         self.rules = rules
         self.clockAdvance = clockAdvance
         self.connectionFilter = connectionFilter

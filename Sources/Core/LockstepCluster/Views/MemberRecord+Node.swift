@@ -4,7 +4,9 @@ import LockstepProtocol
 // Beside its place, a member's record holds the details that the node introduced itself with.
 extension MemberRecord {
     package init(_ peer: Peer, _ node: MeshNode) {
-        self.init(peer: peer, incarnation: node.incarnation, mayVote: node.traits.role.mayVote, voter: node.voter, info: node.bytes)
+        self.init(
+            peer: peer, incarnation: node.incarnation, mayVote: node.traits.role.mayVote, voter: node.voter,
+            info: node.bytes)
     }
 
     /// The name of the node, for messages.

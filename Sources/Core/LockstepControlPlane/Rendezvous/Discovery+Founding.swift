@@ -75,7 +75,7 @@ extension Discovery {
         let present = waiting.map(\.hello.node.name).prefix(ControlLimit.membersMax)
         stage = .searching(isQuiet: isQuiet, canGather: canGather, present: Array(present))
         guard let chosen = choose(from: waiting, among: voters, canGather: canGather) else { return nil }
-        propose(chosen, among: voters, at: wallTime, connected)
+        propose(chosen, among: voters.refounded(at: wallTime), at: wallTime, connected)
         return nil
     }
 

@@ -210,7 +210,9 @@ package struct Discovery {
             return hasLasted(true, periods: 1) ? .givesWay(to: successor.members.map(\.name)) : nil
         }
         let reached = contacts.filter { awake - $0.heardAt <= period }
-        let mayFound = mine.voters.isMajority(of: [own.node] + reached.map(\.hello.node))
+        // Another survivor may have been told to forget voters.
+        let voters = Voters.merging([mine.voters] + reached.compactMap(\.hello.recordedVoters)) ?? mine.voters
+        let mayFound = voters.isMajority(of: [own.node] + reached.map(\.hello.node))
         let isDown = rules.contains(.giveWay) && serving.isEmpty && mayFound
         guard hasLasted(isDown, periods: mayResume(mine) ? Self.resumingPeriods : 1) else { return nil }
         return .givesWay(to: Set(reached.map(\.hello.node.name)).sorted())

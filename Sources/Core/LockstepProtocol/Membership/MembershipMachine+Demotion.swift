@@ -42,7 +42,9 @@ extension MembershipMachine {
 
     /// Returns the complaints of a member, if they count. A row that has not installed this view may describe the previous view.
     private func complaints(of member: MemberRecord) -> Complaints {
-        guard view.votes(member), let row = row(of: member), row.slot(view.number).isInstalled else { return Complaints() }
+        guard view.votes(member), let row = row(of: member), row.slot(view.number).isInstalled else {
+            return Complaints()
+        }
         return row.complaints
     }
 }

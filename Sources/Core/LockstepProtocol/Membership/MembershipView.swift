@@ -86,7 +86,8 @@ package struct MembershipView: Hashable, Sendable {
     /// The view that a decision makes of this one: the survivors in rank order, and then the newcomers.
     func next(_ decision: Decision) -> MembershipView {
         let survivors = members.filter { decision.survivors.contains($0.peer) }
-        return MembershipView(number: number + 1, members: survivors + decision.newcomers, voters: decision.voters ?? voters)
+        return MembershipView(
+            number: number + 1, members: survivors + decision.newcomers, voters: decision.voters ?? voters)
     }
 
     /// The rank that may propose in a ballot: ballots begin with 1 and go round.

@@ -53,16 +53,22 @@ extension Voter {
 
 extension Voters {
     var words: [UInt64] {
-        var words = [UInt64(replaced.count)] + replaced + [UInt64(rosters.count)]
-        for roster in rosters { words += [roster.number, UInt64(roster.voters.count)] + roster.voters.flatMap(\.words) }
+        var words = [UInt64(bitPattern: founding), UInt64(bitPattern: previousFounding)]
+        words += [UInt64(replaced.count)] + replaced + [UInt64(rosters.count)]
+        for roster in rosters {
+            words += [roster.number, UInt64(roster.voters.count)] + roster.voters.flatMap(\.words)
+        }
         return words
     }
 
     init?(from words: inout ArraySlice<UInt64>) {
-        guard let replaced = [UInt64](from: &words, each: { $0.popFirst() }),
+        guard let founding = words.popFirst(), let previous = words.popFirst(),
+            let replaced = [UInt64](from: &words, each: { $0.popFirst() }),
             let rosters = [Roster](from: &words, each: { Roster(from: &$0) })
         else { return nil }
-        self.init(rosters: rosters, replaced: replaced)
+        self.init(
+            rosters: rosters, replaced: replaced, founding: Int64(bitPattern: founding),
+            previousFounding: Int64(bitPattern: previous))
         guard isValid else { return nil }
     }
 }

@@ -39,6 +39,10 @@ package struct Voters: Hashable, Sendable, Codable {
     package private(set) var rosters: [Roster]
     /// The fingerprints of the sets that were replaced, the latest last. A node's seeds may still name such a set.
     private(set) var replaced: [UInt64]
+    /// The time at which the cluster was founded, in nanoseconds; 0 if that is unknown.
+    package private(set) var founding: Int64 = 0
+    /// The ``founding`` of the latest earlier cluster that any founder knew.
+    package private(set) var previousFounding: Int64 = 0
 
     /// The most replaced sets that are remembered. Replacing all of five voters takes ten changes.
     private static let replacedMax = 32
@@ -48,7 +52,9 @@ package struct Voters: Hashable, Sendable, Codable {
         self.init(rosters: [Roster(number: 0, voters: seeds.map { Voter(address: $0) })], replaced: [])
     }
 
-    init(rosters: [Roster], replaced: [UInt64]) {
+    init(rosters: [Roster], replaced: [UInt64], founding: Int64 = 0, previousFounding: Int64 = 0) {
+        self.founding = founding
+        self.previousFounding = previousFounding
         self.rosters = rosters
         self.replaced = replaced
     }
@@ -101,13 +107,26 @@ package struct Voters: Hashable, Sendable, Codable {
     /// Returns the voters with a further proposed set.
     package func proposing(_ voters: [Voter]) -> Voters {
         precondition(!voters.isEmpty, "a cluster must have a voter")
-        return Voters(rosters: rosters + [Roster(number: latest.number + 1, voters: voters)], replaced: replaced)
+        var next = self
+        next.rosters.append(Roster(number: latest.number + 1, voters: voters))
+        return next
     }
 
     /// Returns the voters after the end of a change.
     package func established() -> Voters {
         let ended = rosters.dropLast().map { Self.fingerprint(of: $0.addresses) }
-        return Voters(rosters: [latest], replaced: Array((replaced + ended).suffix(Self.replacedMax)))
+        var next = self
+        next.rosters = [latest]
+        next.replaced = (replaced + ended).suffix(Self.replacedMax)
+        return next
+    }
+
+    /// Returns the voters of the next cluster. A clock that was set back still gives a later ``founding``.
+    package func refounded(at time: Int64) -> Voters {
+        var next = self
+        next.previousFounding = founding
+        next.founding = max(time, founding &+ 1)
+        return next
     }
 
     /// Returns the voters with the names and the directories of the nodes that now listen at their addresses.
@@ -121,20 +140,26 @@ package struct Voters: Hashable, Sendable, Codable {
     }
 
     private func updating(_ successor: (Voter) -> Voter?) -> Voters {
-        let rosters = rosters.map { roster in
+        var next = self
+        next.rosters = rosters.map { roster in
             Roster(number: roster.number, voters: roster.voters.map { successor($0) ?? $0 })
         }
-        return Voters(rosters: rosters, replaced: replaced)
+        return next
     }
 
     /// Returns the sets by which a founding counts: the latest set that any record has established, and all sets proposed since.
     package static func merging(_ records: [Voters]) -> Voters? {
-        guard let newest = records.max(by: { $0.rosters[0].number < $1.rosters[0].number }) else { return nil }
-        var rosters = newest.rosters
-        for roster in records.flatMap(\.rosters) where roster.number >= newest.rosters[0].number {
-            let isKnown = rosters.contains { $0.number == roster.number && $0.addresses == roster.addresses }
-            if !isKnown { rosters.append(roster) }
+        guard var merged = records.max(by: { $0.age < $1.age }) else { return nil }
+        let first = merged.rosters[0].number
+        for roster in records.flatMap(\.rosters) where roster.number >= first {
+            let isKnown = merged.rosters.contains { $0.number == roster.number && $0.addresses == roster.addresses }
+            // An unfinished change of an earlier cluster counts, and must not undo a later change with the same number.
+            if !isKnown { merged.rosters.insert(roster, at: 0) }
         }
-        return Voters(rosters: rosters.sorted { $0.number < $1.number }, replaced: newest.replaced)
+        merged.rosters.sort { $0.number < $1.number }
+        merged.founding = records.reduce(0) { max($0, $1.founding) }
+        return merged
     }
+
+    private var age: (UInt64, Int64) { (rosters[0].number, founding) }
 }

@@ -63,7 +63,8 @@ final class CoordinationClient: @unchecked Sendable {
             do {
                 let client = try await simulated.connect()
                 while !isAtRest {
-                    let party = CoordinationParty(name, try await Coordination(client, .first, in: nil), workload) { [weak self] in
+                    let party = CoordinationParty(name, try await Coordination(client, .first, in: nil), workload) {
+                        [weak self] in
                         self?.runs ?? false
                     }
                     self.party = party

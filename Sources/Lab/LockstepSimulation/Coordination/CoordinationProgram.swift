@@ -30,7 +30,8 @@ final class CoordinationProgram: Program, @unchecked Sendable {
             let coordination = try await Coordination(
                 on: engine.member, in: nil, grace: injectedBug == .noGrace ? .zero : grace,
                 holdTimeout: injectedBug == .untold ? .seconds(3600) : grace * 4 / 5,
-                earlierHolds: .anywhere(longest: waitsOut ? max(grace, session) : .zero, sessionLimit: session), options)
+                earlierHolds: .anywhere(longest: waitsOut ? max(grace, session) : .zero, sessionLimit: session), options
+            )
             guard !engine.hasEnded else { return }
             let process = engine.process
             let party = CoordinationParty(process.name, coordination, workload) { process.isAlive && process.runs }

@@ -29,7 +29,8 @@ package struct SimulatedDiscovery {
         let hello = RendezvousHello(
             cluster: SimulatedMember.cluster, expected: expected,
             node: Self.node(member.me, hasRejoined: member.hasRejoined(member.me.incarnation)),
-            votes: member.pollers.log?.votes ?? [], seeds: (0..<seedCount).map { SimulatedMember.address(of: Peer($0)) },
+            votes: member.pollers.log?.votes ?? [],
+            seeds: (0..<seedCount).map { SimulatedMember.address(of: Peer($0)) },
             recordedVoters: member.pollers.retained.voters ?? recorded)
         discovery = Discovery(
             hello, period: period, leaseTerm: settings.grantTerm(forTimeout: 0), rules: rules, now: now)
@@ -50,7 +51,9 @@ package struct SimulatedDiscovery {
     package var number: UInt64 { discovery.presence.number }
 
     /// Returns true if this node calls the node at a place.
-    package func calls(_ peer: Peer) -> Bool { discovery.callees.contains(SimulatedMember.address(of: peer).description) }
+    package func calls(_ peer: Peer) -> Bool {
+        discovery.callees.contains(SimulatedMember.address(of: peer).description)
+    }
 
     package mutating func hear(_ call: Call, now: Int64) { discovery.hear(call.hello, call.presence, now: now) }
 
@@ -58,7 +61,8 @@ package struct SimulatedDiscovery {
 
     /// Notes the view that this member has installed, and whether it hears a majority.
     package mutating func note(_ view: MembershipView, hasMajority: Bool) {
-        discovery.note(RunningCluster(view: view.number, members: view.members.map { Self.node($0) }, voters: view.voters))
+        discovery.note(
+            RunningCluster(view: view.number, members: view.members.map { Self.node($0) }, voters: view.voters))
         discovery.note(hasMajority: hasMajority)
     }
 

@@ -17,8 +17,9 @@ final class CounterLedger: @unchecked Sendable {
     private unowned let world: ClusterWorld
     /// The clusters in the order of their foundings.
     private var clusters: [UInt64] = []
-    /// The clusters of which no founder had the state, and which therefore cannot know that it existed.
-    private var unawareClusters: Set<UInt64> = []
+    /// For each cluster, the last earlier cluster whose state a founder has had; -1 if none has. Without a data directory, no node
+    /// can know of the clusters in between, all of whose processes have ended or are out of reach.
+    private var lastKnown: [Int] = []
     /// The incarnations that have had the state.
     private var replicas: Set<UInt64> = []
     private var calling: Set<UInt64> = []
@@ -31,14 +32,16 @@ final class CounterLedger: @unchecked Sendable {
     func noteFounding(of cluster: UInt64, _ view: MembershipView) {
         guard !clusters.contains(cluster) else { return }
         clusters.append(cluster)
-        let hasSurvivor = view.members.contains { hasHadState(world.process($0)) }
-        if world.disks == nil, !hasSurvivor { unawareClusters.insert(cluster) }
+        let known = view.members.reduce(-1) { max($0, lastCluster(withStateIn: world.process($1))) }
+        lastKnown.append(world.disks == nil ? known : clusters.count)
     }
 
-    /// Returns true if an earlier incarnation of a process has had the state, and the process has not restarted since.
-    private func hasHadState(_ process: ClusterProcess) -> Bool {
-        guard let earlier = process.formerIncarnation.flatMap({ world.processes[$0] }) else { return false }
-        return replicas.contains(earlier.record.incarnation) || hasHadState(earlier)
+    /// Returns the last cluster in which an earlier incarnation of a process has had the state; -1 if none has since its start.
+    private func lastCluster(withStateIn process: ClusterProcess) -> Int {
+        guard let earlier = process.formerIncarnation.flatMap({ world.processes[$0] }) else { return -1 }
+        guard replicas.contains(earlier.record.incarnation), let cluster = clusters.firstIndex(of: earlier.cluster ?? 0)
+        else { return lastCluster(withStateIn: earlier) }
+        return cluster
     }
 
     func begin() {
@@ -76,7 +79,7 @@ final class CounterLedger: @unchecked Sendable {
         }
         guard value <= before.value else { return }
         let isExcused =
-            clusters[(before.cluster + 1)..<(cluster + 1)].contains(where: unawareClusters.contains)
+            lastKnown[(before.cluster + 1)..<(cluster + 1)].contains { $0 < before.cluster }
             || cluster > before.cluster && process.engine.member.reportsLoss(of: Self.group)
         guard !isExcused else { return }
         throw Violation(

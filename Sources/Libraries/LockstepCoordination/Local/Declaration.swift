@@ -22,7 +22,9 @@ final class Declaration: Sendable {
 
     /// Sends the declaration, once in each incarnation. The member's requests follow it in the order.
     func send() async throws {
-        guard let incarnation = coordinator.group.incarnation, declaredBy.withLock({ $0 != incarnation }) else { return }
+        guard let incarnation = coordinator.group.incarnation, declaredBy.withLock({ $0 != incarnation }) else {
+            return
+        }
         _ = try await coordinator.pipeline.declare(
             grace: grace, sessionLimit: earlierHolds?.sessionLimit,
             opening: earlierHolds?.remainingTime == .zero ? incarnation : nil)

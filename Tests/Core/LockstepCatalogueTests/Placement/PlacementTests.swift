@@ -176,7 +176,8 @@ struct NodeRoleTests {
 
     /// Founds a cluster. Votes count only over TCP: with shared memory, the kernel reports which nodes have ended.
     private func found(_ roles: [NodeRole], overTCP: Bool = false) async throws -> [Node] {
-        let cluster = ClusterFixture(size: roles.count, seeds: overTCP ? NodeAddress.free(roles.count) : [])
+        let cluster = ClusterFixture(
+            size: roles.count, seeds: overTCP ? NodeAddress.free(roles.count(where: \.mayVote)) : [])
         return try await withThrowingTaskGroup(of: Node.self) { group in
             for (letter, role) in zip("abcdefg", roles) {
                 group.addTask { try await join(cluster, String(letter), role) }
@@ -215,16 +216,16 @@ struct NodeRoleTests {
 
     @Test("A lone voting member continues after two readers crash")
     func readersDoNotCount() async throws {
-        let nodes = try await found([.reader, .member, .reader], overTCP: true)
+        let nodes = try await found([.member, .reader, .reader], overTCP: true)
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
         #expect(try await ledgers[2].balance(of: "x") == 5)
         // Two of three are gone at once, and the one that votes goes on.
-        async let first: Void = nodes[0].membership.leave(isAbrupt: true)
+        async let first: Void = nodes[1].membership.leave(isAbrupt: true)
         async let last: Void = nodes[2].membership.leave(isAbrupt: true)
         _ = await (first, last)
-        _ = try await nodes[1].view { $0.members.count == 1 }
-        #expect(try await ledgers[1].deposit(1, to: "x") == 6)
+        _ = try await nodes[0].view { $0.members.count == 1 }
+        #expect(try await ledgers[0].deposit(1, to: "x") == 6)
         await leave(nodes)
     }
 

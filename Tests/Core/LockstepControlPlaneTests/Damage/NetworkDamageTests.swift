@@ -61,7 +61,8 @@ struct NetworkDamageTests {
 
     @Test("A damaged cluster message never crashes the decoder")
     func ofTheCluster() throws {
-        let node = ClusterMessage.NodeRecord(peer: 3, incarnation: 8, mayVote: true, voter: Voter(address: "a:1"), info: [1, 2, 3])
+        let node = ClusterMessage.NodeRecord(
+            peer: 3, incarnation: 8, mayVote: true, voter: Voter(address: "a:1"), info: [1, 2, 3])
         let messages: [ClusterMessage] = [
             .whichView,
             .view(ClusterMessage.ViewRecord(number: 5, members: [node], voters: Voters(seeds: ["a:1"]))),

@@ -62,7 +62,7 @@ struct ClusterVotersTests {
             #expect(await nodes[0].refusal(of: .remove("b", isForced: false)) == nil)
             #expect(nodes[0].membership.voters == ["a"])
             _ = try await nodes[0].view { $0.members.count == 1 }
-            #expect(try await hostDiary(on: [nodes[0]])[0].add(0) == 1)
+            #expect(try await hostLedger(on: [nodes[0]])[0].deposit(1, to: "x") == 1)
             #expect(await nodes[0].refusal(of: .drain(isForced: true))?.contains("Admit another voter") == true)
         }
     }

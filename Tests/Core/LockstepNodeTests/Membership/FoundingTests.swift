@@ -175,7 +175,7 @@ struct FoundingTests {
 
     @Test("A seed with another key fails to join, and the other seeds found the cluster without it")
     func seedWithAnotherKey() async throws {
-        let cluster = ClusterFixture(size: 2, seeds: seeds)
+        let cluster = ClusterFixture(size: 2, seeds: seeds, failureTimeout: .seconds(3))
         var stranger = cluster.configuration("a")
         stranger.key = .secret(Array(repeating: 9, count: 32))
         async let refusal = code { [stranger] in _ = try await Node.join(stranger) }

@@ -2,6 +2,7 @@ import LockstepCoreTesting
 import Testing
 
 @testable import Lockstep
+@testable import LockstepEngine
 @testable import LockstepFixtures
 
 /// Remembers the names of the members that it was told are gone.
@@ -66,6 +67,21 @@ struct SurvivorTests {
             #expect(try await again.all() == (choice == .keep ? [0] : []))
             #expect(try await again.group.status().stateLoss?.contains("may have continued") == true)
             try await cluster.nodes.lines.wait(for: "may have lost acknowledged updates")
+        }
+    }
+
+    @Test("A copy is reported as outdated if a data directory knows of a cluster that the survivor has missed")
+    func missedCluster() throws {
+        let ending = CopySummary.Ending(incarnation: 1, founding: 10, voters: [1, 2], majority: 2)
+        let copy = CopySummary(
+            origin: HistoryID(value: 1), cluster: Timestamp(nanoseconds: 10), view: 2, level: 1, updates: 5,
+            ending: ending)
+        for previousFounding in [10, 20] as [Int64] {
+            guard case .copy(_, _, let loss) = Beginning([7: copy], after: previousFounding, isOnEveryMember: true)
+            else {
+                throw CancellationError()
+            }
+            #expect((loss == nil) == (previousFounding == 10))
         }
     }
 

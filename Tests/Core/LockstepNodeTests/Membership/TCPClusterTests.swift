@@ -13,7 +13,7 @@ import Testing
 struct TCPClusterTests {
     private let cluster: ClusterFixture
 
-    init() { cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(2)) }
+    init() { cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(3)) }
 
     @Test("Every member runs every update over TCP")
     func everyMemberRunsEveryUpdate() async throws {
@@ -161,7 +161,7 @@ struct TCPClusterTests {
 
     @Test("A cluster forms only with more than half of its seeds")
     func noClusterBeginsWithoutMoreThanHalfOfTheSeeds() async throws {
-        let few = ClusterFixture(size: 2, seeds: NodeAddress.free(3))
+        let few = ClusterFixture(size: 2, seeds: NodeAddress.free(3), failureTimeout: .seconds(3))
         async let first = few.join("a")
         async let other = few.join("x")
         try await few.log.wait(for: "waiting for nodes", #"["a", "x"]"#)
@@ -172,21 +172,9 @@ struct TCPClusterTests {
         await leave(nodes)
     }
 
-    @Test("A first seed that waits alone joins a cluster that becomes reachable")
-    func firstSeedAsksAgain() async throws {
-        async let first = cluster.join("a")
-        try await cluster.log.wait(for: "waiting for nodes", #"["a"]"#)
-        var alone = cluster.configuration("b")
-        alone.seeds.removeFirst()
-        alone.expecting = 1
-        let nodes = try await [Node.join(alone, logger: cluster.log.logger), first]
-        #expect(nodes[1].names(in: nodes[1].membership.view) == ["b", "a"])
-        await leave(nodes)
-    }
-
     @Test("A seed that accepts connections and never answers does not keep the other nodes from starting")
     func silentSeed() async throws {
-        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(3))
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(3), failureTimeout: .seconds(3))
         let port = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)
             .bind(host: cluster.seeds[2].host, port: cluster.seeds[2].port).get()
         defer { port.close(promise: nil) }

@@ -94,12 +94,12 @@ struct SuspicionTests {
         #expect(cluster.pass(20, hearing: [1, 2])?.survivors.count == 3)
     }
 
-    @Test("A member that does not hear the others for five timeouts is left out")
+    @Test("A member that does not hear the others for one and a half timeouts is left out")
     func deafMemberIsLeftOut() {
         var cluster = Cluster()
         cluster.accuse([0, 2], by: 1)
         cluster.wedge()
-        #expect(cluster.pass(450, hearing: [1, 2]) == nil)
-        #expect(cluster.pass(100, hearing: [1, 2])?.survivors == PeerSet([Peer(0), Peer(2)]))
+        #expect(cluster.pass(120, hearing: [1, 2]) == nil)
+        #expect(cluster.pass(60, hearing: [1, 2])?.survivors == PeerSet([Peer(0), Peer(2)]))
     }
 }

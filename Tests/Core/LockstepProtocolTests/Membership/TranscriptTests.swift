@@ -53,7 +53,7 @@ struct TranscriptTests {
             ])
         case "resend": three([Timed(960, .crash(node: 2, pushes: 0, isKnown: true))])
         case "leader-crash":
-            ClusterScenario(founders: 4, events: load + [leaderCrash(at: 8), Timed(1_200, .leave(node: 3))])
+            ClusterScenario(founders: 5, events: load + [leaderCrash(at: 8), Timed(1_200, .leave(node: 3))])
         default: preconditionFailure("there is no scenario \(name)")
         }
     }
@@ -88,7 +88,7 @@ struct TranscriptTests {
     @Test("A view change completes when the leader dies at any step", arguments: 0..<30)
     func leaderCrashes(pushes: Int) {
         let leave = Timed(1_200, .leave(node: 3))
-        let scenario = ClusterScenario(founders: 4, events: Self.load + [Self.leaderCrash(at: pushes), leave])
+        let scenario = ClusterScenario(founders: 5, events: Self.load + [Self.leaderCrash(at: pushes), leave])
         let result = ClusterSimulation(scenario).run()
         #expect(result.violation == nil && result.hadMajority)
         #expect(result.viewCount > 1)

@@ -32,7 +32,9 @@ struct VotersTests {
         let added = three.proposing(voters("abcd"))
         let removed = three.proposing(voters("ab"))
         let rivals = try #require(Voters.merging([three, added, removed]))
-        #expect(rivals.rosters.map(\.addresses) == [["a", "b", "c"], ["a", "b", "c", "d"], ["a", "b"]])
+        #expect(rivals.rosters.map(\.addresses) == [["a", "b", "c"], ["a", "b"], ["a", "b", "c", "d"]])
+        let finished = try #require(Voters.merging([added, removed.established()]))
+        #expect(finished.rosters.count == 2 && finished.latest.addresses == ["a", "b"])
         #expect(Voters.merging([three, added, added.established()]) == added.established())
     }
 

@@ -57,15 +57,15 @@ struct SoakWaveTests {
         }
     }
 
-    @Test("A wave over TCP leaves a majority of all members", arguments: 3...7)
+    @Test("A wave over TCP leaves a majority of the five voters, and replaces only absent voters", arguments: 3...5)
     func ofHostsAMajorityStaysWhateverDies(members: Int) {
         let waves = waves(members: members, isOverTCP: true)
-        for wave in waves where wave.steps.contains(where: { $0.event != .join }) {
+        for wave in waves {
             let joining = wave.steps.count { $0.event == .join }
             let victims = wave.steps.compactMap(\.event.victim)
-            #expect(2 * (members - victims.count) > members + joining, "\(wave)")
+            #expect(members - victims.count >= 3 && members + joining <= 5, "\(wave)")
         }
-        #expect(waves.flatMap(\.steps).contains { $0.event == .cut(0) })
+        #expect(waves.flatMap(\.steps).contains { $0.event == .cut(0) } == (members > 3))
     }
 
     @Test("A soak wave is reproducible from its seed")

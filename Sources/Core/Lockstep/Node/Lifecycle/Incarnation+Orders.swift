@@ -9,7 +9,8 @@ extension Incarnation {
         if order != .listMembers { logger.notice("an operator gives an order", metadata: metadata) }
         do {
             try await carryOut(order)
-            return AdminCommand.Answer(view, voters: membership.voters, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
+            return AdminCommand.Answer(
+                view, voters: membership.voters, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
         } catch {
             let reason = (error as? LockstepError)?.message ?? "\(error)"
             metadata["reason"] = "\(reason)"

@@ -28,7 +28,9 @@ extension Incarnation {
         // A member that hangs would delay the change of the voters, so it leaves first unless the majority needs it. The command
         // repeats its order afterwards.
         let rest = view.members.filter { $0 != member }
-        if view.surplus(of: rest) < 0, await membership.hasMajority { try await membership.removeVoter(name, by: deadline) }
+        if view.surplus(of: rest) < 0, await membership.hasMajority {
+            try await membership.removeVoter(name, by: deadline)
+        }
         try await membership.remove(member)
         // Not awaited: a member that hangs holds up the catalogue until it has left. The command repeats its order then.
         registry.pollers.first.run { loop in

@@ -48,7 +48,8 @@ final class Incarnation: Sendable {
     ///   - feed: The view feed of the node's earlier incarnations, if it had any.
     ///   - retained: The things that those incarnations have left.
     static func join(
-        _ configuration: NodeConfiguration, feed: ViewFeed? = nil, retained: RetainedState = RetainedState(), logger: Logger,
+        _ configuration: NodeConfiguration, feed: ViewFeed? = nil, retained: RetainedState = RetainedState(),
+        logger: Logger,
         progress: (@Sendable (JoinProgress) -> Void)? = nil
     ) async throws
         -> Incarnation
@@ -79,7 +80,8 @@ final class Incarnation: Sendable {
     }
 
     private static func joinOnce(
-        _ configuration: NodeConfiguration, _ log: NodeLog?, _ retained: RetainedState, _ feed: ViewFeed?, _ founding: Founding,
+        _ configuration: NodeConfiguration, _ log: NodeLog?, _ retained: RetainedState, _ feed: ViewFeed?,
+        _ founding: Founding,
         deadline: JoinDeadline,
         _ logger: Logger
     ) async throws -> Incarnation {

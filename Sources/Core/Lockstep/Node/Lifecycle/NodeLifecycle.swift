@@ -235,7 +235,8 @@ final class NodeLifecycle: Sendable {
         while !Task.isCancelled {
             do {
                 return try await Incarnation.join(
-                    configuration, feed: incarnation.membership.feed, retained: incarnation.registry.pollers.retained, logger: logger
+                    configuration, feed: incarnation.membership.feed, retained: incarnation.registry.pollers.retained,
+                    logger: logger
                 ) { [weak monitor] in monitor?.note($0) }
             } catch is CancellationError {
                 return nil

@@ -1,5 +1,6 @@
 import CLockstep
 import LockstepFabric
+import LockstepProtocol
 import Logging
 import Synchronization
 
@@ -174,6 +175,7 @@ extension Incarnation {
         report.view = view.number
         report.members = view.members
         report.voters = view.voterNames
+        report.voterAddresses = view.voters?.latest.addresses ?? []
         for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }
         report.changes = await membership.changes
         report.silent = await membership.silentMembers

@@ -14,15 +14,22 @@ extension Membership {
         if pollers.retained.voters?.latest.addresses != voters.latest.addresses { warnOfSeeds(unlike: voters) }
         pollers.retained.voters = voters
         let bytes = WireWriter.bytes(ofPlain: voters)
-        guard let log = pollers.log, Swift.exchange(&writtenVoters, with: bytes) != bytes || voters.isChanging else {
+        guard let log = pollers.log, log.store.manifest.voters != bytes || isRecordingVoters else {
             return machine.noteVotersRecorded(in: view.number)
         }
+        isRecordingVoters = true
+        // An error of the log ends the node, which then records nothing any more.
+        guard (try? log.start()) != nil else { return }
         log.write { store in
             if store.manifest.voters != bytes { try store.change { $0.voters = bytes } }
         } then: { [weak self] failure in
-            // A failed write ends the node.
-            if failure == nil { self?.tell { $0.machine.noteVotersRecorded(in: view.number) } }
+            if failure == nil { self?.tell { $0.noteRecorded(voters, in: view.number) } }
         }
+    }
+
+    private func noteRecorded(_ voters: Voters, in view: UInt64) {
+        if voters == resources.pollers.retained.voters { isRecordingVoters = false }
+        machine.noteVotersRecorded(in: view)
     }
 
     private func warnOfSeeds(unlike voters: Voters) {

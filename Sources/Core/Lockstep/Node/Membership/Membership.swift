@@ -31,8 +31,8 @@ public actor Membership {
     var installed: MembershipView?
     /// A decided view in which the memory of some member is not here yet.
     var pending: Installation?
-    /// The encoded voters that this incarnation has last given to its data directory.
-    var writtenVoters: [UInt8]?
+    /// True while the data directory has yet to write the voters.
+    var isRecordingVoters = false
     /// Asks for later views while no majority is heard.
     var asking: Task<Void, any Error>?
 

@@ -162,13 +162,15 @@ struct Diagnosis {
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
-        // A node with a data directory has durable groups, whose voters are the voting members.
-        for member in report.members where report.disk != nil && !report.seeds.isEmpty && member.role == .member {
-            guard let address = member.address, !report.seeds.contains(address) else { continue }
+        for member in report.members where member.role == .witness && !report.voters.contains(member.name) {
             add(
-                .warning, .member, "The member \"\(member.name)\" votes, and its address \(address) is no seed.",
-                "A restart needs a majority of the seeds, so not every majority of the members can restart. Add the address to `seeds` on all nodes."
-            )
+                .warning, .member, "The witness \"\(member.name)\" has no vote, because it is not among the voters.",
+                "Give it a vote with `lockstep admit \(member.name)`, and add its address to the seeds of all nodes.")
+        }
+        if !report.voterAddresses.isEmpty, report.voterAddresses != report.seeds.map(\.description).sorted() {
+            add(
+                .warning, .node, "The seeds of this node are no longer the voters of its cluster.",
+                "Set `seeds` to \(listed(report.voterAddresses)) on all nodes.")
         }
         let advice =
             """

@@ -75,6 +75,8 @@ public struct NodeReport: Sendable {
     /// The number of members that the configuration expects.
     public internal(set) var expected = 0
     var seeds: [NodeAddress] = []
+    /// The addresses of the voters, sorted; empty on one host.
+    var voterAddresses: [String] = []
     /// The last view changes, oldest first.
     public internal(set) var changes: [ClusterView.ChangeReport] = []
     /// The incarnations of the members that are dead or silent.

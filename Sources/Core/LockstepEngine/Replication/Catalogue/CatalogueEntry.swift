@@ -125,7 +125,8 @@ struct CatalogueEntry: Codable, Sendable {
         guard keepsState, durable == nil else { return }
         guard hasBegun else { return inheritance.reports[member.incarnation] = copy }
         guard copy.updates != nil, copy.origin != inheritance.origin, inheritance.loss == nil else { return }
-        inheritance.loss = "\"\(member.name)\" had a copy from an earlier cluster, and joined after the group had begun without it"
+        inheritance.loss =
+            "\"\(member.name)\" had a copy from an earlier cluster, and joined after the group had begun without it"
     }
 
     /// True if the group has been active in this cluster.
@@ -328,7 +329,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func activateIfComplete(in view: ClusterView, _ loads: ReplicaLoads) {
         guard !hasBegun, durable == nil, !hosts.isEmpty, stage == .lost || missing(in: view).isEmpty else { return }
-        switch Beginning(inheritance.reports, isOnEveryMember: plan.isEveryone) {
+        switch Beginning(inheritance.reports, after: view.voters?.previousFounding, isOnEveryMember: plan.isEveryone) {
         case .refused:
             stage = .lost
         case .copy(let source, let copy, let loss):

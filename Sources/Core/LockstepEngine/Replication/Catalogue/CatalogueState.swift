@@ -403,7 +403,8 @@ package struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns the change that a copy hears of when it continues in this cluster: all its replicas have fallen silent.
-    func change(of part: GroupPart, in view: ClusterView, resuming copy: RetainedCopy, of group: GroupID) -> GroupView? {
+    func change(of part: GroupPart, in view: ClusterView, resuming copy: RetainedCopy, of group: GroupID) -> GroupView?
+    {
         guard part.isViewAware else { return nil }
         let time = max(groups[group.name]?.inheritance.time ?? copy.summary.cluster, copy.summary.cluster)
         let change = ClusterView.Change(time: time, joined: part.members, left: [], failed: [], silent: copy.replicas)

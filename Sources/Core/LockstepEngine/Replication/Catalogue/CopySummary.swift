@@ -16,6 +16,8 @@ struct CopySummary: Codable, Sendable {
     /// The statement of a member that has accepted no successor of a view, and has run all updates that it had received.
     struct Ending: Codable, Sendable {
         let incarnation: UInt64
+        /// The ``Voters/founding`` of the view's cluster.
+        let founding: Int64
         /// The members of the view that vote, and the number of voters that is a majority.
         let voters: Set<UInt64>
         let majority: Int
@@ -35,8 +37,10 @@ enum Beginning {
 
     /// Chooses among the reports of the members, by incarnation.
     ///
-    /// - Parameter isOnEveryMember: False for a group with a few replicas, which may all be absent and return with its state.
-    init(_ reports: [UInt64: CopySummary], isOnEveryMember: Bool) {
+    /// - Parameters:
+    ///   - previousFounding: See ``Voters/previousFounding``.
+    ///   - isOnEveryMember: False for a group with a few replicas, which may all be absent and return with its state.
+    init(_ reports: [UInt64: CopySummary], after previousFounding: Int64?, isOnEveryMember: Bool) {
         let sorted = reports.sorted { one, other in
             one.value.age == other.value.age ? one.key > other.key : one.value.age < other.value.age
         }
@@ -50,12 +54,14 @@ enum Beginning {
             self = beginsEmpty ? .empty(loss: "no surviving node had a copy of its state") : .refused
             return
         }
-        let isAlone = copies.allSatisfy { $0.value.origin == best.origin }
-        guard !isAlone || best.age != newest.age || !Self.isCurrent(best, among: sorted.map(\.value)) else {
+        let isOnlyState = copies.allSatisfy { $0.value.origin == best.origin }
+        let isOfLastCluster = best.age == newest.age && best.ending?.founding == previousFounding
+        if isOnlyState, isOfLastCluster, Self.hadNoSuccessor(best, among: sorted.map(\.value)) {
             self = .copy(of: member, best, loss: nil)
             return
         }
-        let doubt = "the best surviving copy is of view \(best.view), and the cluster may have continued after that view"
+        let doubt =
+            "the best surviving copy is of view \(best.view), and the cluster may have continued after that view"
         switch best.policy {
         case .keep: self = .copy(of: member, best, loss: "\(doubt). The group continues from that copy")
         case .discard: self = .empty(loss: "\(doubt). The group has begun empty")
@@ -68,7 +74,7 @@ enum Beginning {
     }
 
     /// Returns true if the view of a copy had no successor: the voters that may have accepted one are no majority.
-    private static func isCurrent(_ copy: CopySummary, among reports: [CopySummary]) -> Bool {
+    private static func hadNoSuccessor(_ copy: CopySummary, among reports: [CopySummary]) -> Bool {
         guard let ending = copy.ending else { return false }
         let witnesses = reports.filter { $0.age == copy.age }.compactMap(\.ending?.incarnation)
         return ending.voters.subtracting(witnesses).count < ending.majority

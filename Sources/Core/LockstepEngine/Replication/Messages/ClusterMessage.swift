@@ -53,7 +53,8 @@ package enum ClusterMessage: Codable, Sendable {
 extension ClusterMessage.NodeRecord {
     package init(_ record: MemberRecord) {
         self.init(
-            peer: record.peer.index, incarnation: record.incarnation, mayVote: record.mayVote, voter: record.voter, info: record.info
+            peer: record.peer.index, incarnation: record.incarnation, mayVote: record.mayVote, voter: record.voter,
+            info: record.info
         )
     }
 
@@ -74,7 +75,9 @@ extension ClusterMessage.ViewRecord {
     /// The view; nil if no correct node sends such a view.
     package var view: MembershipView? {
         let records = members.compactMap(\.record)
-        guard records.count == members.count, Set(records.map(\.peer)).count == records.count, number > 0, voters?.isValid != false else {
+        guard records.count == members.count, Set(records.map(\.peer)).count == records.count, number > 0,
+            voters?.isValid != false
+        else {
             return nil
         }
         return MembershipView(number: number, members: records, voters: voters)

@@ -222,7 +222,8 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
     private func logLoss(of group: GroupID) {
         guard let loss = state.stateLoss(of: group) else { return }
         logger.error(
-            "a group in memory may have lost acknowledged updates", metadata: ["group": "\(group)", "reason": "\(loss)"])
+            "a group in memory may have lost acknowledged updates",
+            metadata: ["group": "\(group)", "reason": "\(loss)"])
     }
 
     /// Logs, on every member, that a member cannot serve a group.

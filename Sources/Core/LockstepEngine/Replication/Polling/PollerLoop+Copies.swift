@@ -35,10 +35,13 @@ extension PollerLoop {
     }
 
     private var ending: CopySummary.Ending? {
-        guard let established = view.voters?.rosters.first else { return nil }
-        let voters = view.members.filter { $0.voter.map { established.addresses.contains($0.address) } == true }
+        guard let voters = view.voters else { return nil }
+        // A majority needs every set, so any one set can show that there was none.
+        let roster = voters.latest
+        let members = view.members.filter { $0.voter.map { roster.addresses.contains($0.address) } == true }
         return CopySummary.Ending(
-            incarnation: view.me.incarnation, voters: Set(voters.map(\.incarnation)), majority: established.majority)
+            incarnation: view.me.incarnation, founding: voters.founding, voters: Set(members.map(\.incarnation)),
+            majority: roster.majority)
     }
 
     /// Returns the copy from which this node has to continue a group; nil if there is none, or the node has done so.

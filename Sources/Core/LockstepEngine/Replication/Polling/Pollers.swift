@@ -48,7 +48,9 @@ package final class Pollers: Sendable {
         let lease = Lease()
         let lags = LagBoard(lagLimits, log: log)
         all = homes.enumerated().map { index, home in
-            Poller(index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags, retained: retained)
+            Poller(
+                index: index, home: home, waker: region.waker(of: .poller(index)), lease: lease, lags: lags,
+                retained: retained)
         }
         tasks = all.map { PollerTasks($0) }
         log?.clock.withLock { $0 = clock }
@@ -156,7 +158,8 @@ extension Pollers {
             return runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
         }
         let leaveCopies: @Sendable (PollerLoop) -> Void = { loop in
-            loop.leaveCopies(andFail: error, isLastView: !hasAccepted && exclusion == .abandoned(view: loop.view.number))
+            loop.leaveCopies(
+                andFail: error, isLastView: !hasAccepted && exclusion == .abandoned(view: loop.view.number))
         }
         runInOrder(leaveCopies, then: retained.beginCapture())
     }

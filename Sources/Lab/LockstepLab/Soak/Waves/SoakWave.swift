@@ -33,8 +33,8 @@ struct SoakWave: Equatable {
 
     /// Draws a wave for a process cluster of `members` working members, whose size should stay near `wanted`.
     ///
-    /// - Parameter isOverTCP: True if the members act as on separate hosts. Their connections are cut too, and dead
-    ///   members count for the majority, since the others cannot know that they are dead.
+    /// - Parameter isOverTCP: True if the members act as on separate hosts. Their connections are cut too, and the
+    ///   cluster has `wanted` voters, whose places the newcomers take.
     init(members: Int, wanted: Int, isOverTCP: Bool = false, using random: inout SeededRandom) {
         var victims = random.shuffled(Array(0..<members))
         var killed = 0
@@ -44,10 +44,11 @@ struct SoakWave: Equatable {
         for _ in 0..<random.pick(1...Self.eventsMax) {
             let living = members - killed
             let isWhole = steps.allSatisfy { $0.event == .join }
-            let mayJoin =
-                (isWhole || Self.hasMajority(living, away: away, joining: joining + 1))
-                && members + joining < wanted + 2
-            let mayLose = Self.hasMajority(living, away: away + 1, joining: joining)
+            let hasRoom = isWhole || Self.hasMajority(living, away: away, joining: joining + 1)
+            let mayJoin = isOverTCP ? members + joining < wanted : hasRoom && members + joining < wanted + 2
+            let mayLose =
+                isOverTCP
+                ? 2 * (living - away - 1) > wanted : Self.hasMajority(living, away: away + 1, joining: joining)
             let mayKill = isOverTCP ? mayLose : Self.hasMajority(living - 1, away: away, joining: joining)
             let isSmall = living - away + joining < wanted
             if mayJoin, !mayKill || random.oneIn(isSmall ? 2 : 5) {
