@@ -16,16 +16,20 @@ private final class OpenHold: Resource {
     private let granted = PendingReply(onCancel: .ends)
     /// The body waits for this reply, so the reply fails when a loss cancels the body.
     private let released = PendingReply(onCancel: .ends)
+    /// The body also waits for this reply, because the caller's code runs until the caller closes the hold, even after a loss.
+    private let closed = PendingReply(onCancel: .waitsOn)
     private let task: Task<Void, any Error>
 
     private init(_ name: String, _ process: any Process, _ timeout: Duration?, _ scope: @escaping Scope) {
         self.name = name
-        task = Task.detached { [granted, released] in
+        task = Task.detached { [granted, released, closed] in
             do {
                 try await process.coordinate(name, timeout: timeout) { coordination, timeout in
                     try await scope(coordination, timeout) { token in
                         granted.succeed(Grant(token: token.value, coordination: coordination))
-                        try await released.value(as: Void.self)
+                        // The scope itself throws the error of a loss.
+                        try? await released.value(as: Void.self)
+                        try await closed.value(as: Void.self)
                     }
                 }
             } catch {
@@ -44,6 +48,7 @@ private final class OpenHold: Resource {
             do {
                 return Outcome(opened: hold, number: try await hold.granted.value(as: Grant.self).token)
             } catch {
+                hold.closed.succeed(())
                 hold.task.cancel()
                 throw error
             }
@@ -70,6 +75,7 @@ private final class OpenHold: Resource {
 
     func close() async throws {
         released.succeed(())
+        closed.succeed(())
         try await task.value
     }
 }

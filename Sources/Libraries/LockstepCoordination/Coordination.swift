@@ -151,6 +151,7 @@ public final class Coordination: Sendable {
         self.init(
             coordinator, store, in: cluster, holdTimeout: timeout * 4 / 5, on: nil, .linearizable,
             forgottenAfter: timeout * 2)
+        client.beforeClosing(waitFor: scopes)
         // Start reading now, so that the first admission is not delayed.
         requests.beginReading()
     }
@@ -346,7 +347,7 @@ public final class Coordination: Sendable {
     }
 
     /// Ends the holds of this process before its node leaves.
-    package func prepareToLeave() async { await scopes.end() }
+    package func prepareToLeave() async { await scopes.prepareToLeave() }
 }
 
 /// The coordination of a node, and the options with which it has begun.

@@ -52,24 +52,26 @@ struct EndOfHoldTests {
         #expect(await [first, second] == [.lost, .lost])
     }
 
+    /// Holds the lock "x" with work that takes a while to notice its cancellation.
+    private func holdUntilCancelled(_ coordination: Coordination, _ events: Shared<[String]>) async throws {
+        try await coordination.lock("x").withLock { _ in
+            events.withLock { $0.append("first begins") }
+            await sleepUnlessCancelled(for: .seconds(3600))
+            _ = await Task { await sleepUnlessCancelled(for: .milliseconds(200)) }.value
+            events.withLock { $0.append("first ends") }
+        }
+    }
+
     enum Ending: CaseIterable { case stuckPoller, failedDisk }
 
     @Test("A node of one host ends its closures before the others free its locks", arguments: Ending.allCases)
     func endsBeforeItLooksGone(ending: Ending) async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let events = Shared<[String]>([])
-            async let first = code {
-                try await coordinations[0].lock("x").withLock { _ in
-                    events.withLock { $0.append("a begins") }
-                    await sleepUnlessCancelled(for: .seconds(3600))
-                    // Work that takes a while to notice its cancellation.
-                    _ = await Task { await sleepUnlessCancelled(for: .milliseconds(200)) }.value
-                    events.withLock { $0.append("a ends") }
-                }
-            }
+            async let first = code { try await holdUntilCancelled(coordinations[0], events) }
             while events.withLock({ $0.isEmpty }) { try await Task.sleep(for: .milliseconds(1)) }
             async let second: Void = coordinations[1].lock("x").withLock { _ in
-                events.withLock { $0.append("b begins") }
+                events.withLock { $0.append("next begins") }
             }
             try await waiters(at: "lock/x", coordinations[2], are: 1)
             switch ending {
@@ -78,7 +80,24 @@ struct EndOfHoldTests {
             }
             try await second
             #expect(await first == .lost)
-            #expect(events.withLock { $0 } == ["a begins", "a ends", "b begins"])
+            #expect(events.withLock { $0 } == ["first begins", "first ends", "next begins"])
+        }
+    }
+
+    @Test("A client that is closed ends its closures before the members free its locks")
+    func closedClient() async throws {
+        try await withCoordinations(of: 1) { coordinations, nodes in
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
+            let client = try await Client.connect(configuration)
+            let events = Shared<[String]>([])
+            async let first = code { try await holdUntilCancelled(client.coordination(), events) }
+            while events.withLock({ $0.isEmpty }) { try await Task.sleep(for: .milliseconds(1)) }
+            async let closed: Void = client.close()
+            try await coordinations[0].lock("x").withLock { _ in events.withLock { $0.append("next begins") } }
+            await closed
+            #expect(await first == .lost)
+            #expect(events.withLock { $0 } == ["first begins", "first ends", "next begins"])
         }
     }
 

@@ -1,6 +1,7 @@
 import Distributed
 import LockstepNetwork
 import Logging
+import Synchronization
 
 /// This process as a client of a cluster: it calls groups through the members, and is not a member itself.
 ///
@@ -19,6 +20,11 @@ public final class Client: Sendable {
     /// The actor system with which this client resolves references: see <doc:References>.
     public let actorSystem: LockstepSystem
     let core: ClientCore
+    private let workers = Mutex<[Worker]>([])
+
+    private struct Worker {
+        weak var value: (any LeaveAware & AnyObject)?
+    }
 
     init(_ core: ClientCore, _ actorSystem: LockstepSystem) {
         configuration = core.configuration
@@ -69,8 +75,17 @@ public final class Client: Sendable {
         core.orders.isClosed ? nil : members.filter(\.role.hosts).map(\.channelAddress)
     }
 
+    /// Lets a worker end its work before this client closes. The client does not retain the worker.
+    @_spi(Services)
+    public func beforeClosing(waitFor worker: some LeaveAware & AnyObject) {
+        workers.withLock { $0 = $0.filter { $0.value != nil } + [Worker(value: worker)] }
+    }
+
     /// Ends the sessions, and the connections with the members. Calls that wait fail. Nothing happens the second time.
+    ///
+    /// The closures that run under the client's locks are cancelled first, and the sessions stay open until they have ended.
     public func close() async {
+        for worker in workers.withLock({ $0.compactMap(\.value) }) { await worker.prepareToLeave() }
         let reply = PendingReply(onCancel: .waitsOn)
         core.orders.give(.close(reply))
         // The client is closed whatever the reply says.

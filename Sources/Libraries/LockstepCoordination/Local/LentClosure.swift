@@ -18,6 +18,7 @@ final class LentClosure<Value>: @unchecked Sendable {
         await withoutActuallyEscaping(body) { body in
             let lent = LentClosure(body)
             let task = Task.immediate { await lent.run(in: isolation, cancellation) }
+            cancellation.keep(task)
             await withTaskCancellationHandler {
                 await task.value
             } onCancel: {
@@ -31,7 +32,6 @@ final class LentClosure<Value>: @unchecked Sendable {
         // The task may keep this object after its end, and the closure must not outlive the call.
         guard let body = body.take() else { return }
         cancellation.attachCurrentTask()
-        defer { cancellation.detach() }
         do {
             outcome = .success(try await body())
         } catch {
@@ -42,20 +42,25 @@ final class LentClosure<Value>: @unchecked Sendable {
 
 /// The means to cancel a task from its first instruction on. The handle of an immediate task exists only after its first suspension.
 ///
-/// The conformance is unchecked: the lock keeps the task from ending while another thread cancels it.
+/// The conformance is unchecked. The unsafe reference to the task stays valid, because the task's creator keeps the task until it
+/// has given its handle to this object.
 final class Cancellation: @unchecked Sendable {
     private let lock = Mutex(())
     private var task: UnsafeCurrentTask?
+    private var handle: Task<Void, Never>?
     private var isCancelled = false
 
     func cancel() {
+        // Cancellation handlers run outside the lock, since they may resume the task on this thread.
+        nonisolated(unsafe) var attached: UnsafeCurrentTask?
         lock.withLock { _ in
             isCancelled = true
-            task?.cancel()
+            attached = task
         }
+        withExtendedLifetime(self) { attached?.cancel() }
     }
 
-    /// Lets ``cancel()`` reach the calling task, which must call ``detach()`` before it ends.
+    /// Lets ``cancel()`` reach the calling task.
     fileprivate func attachCurrentTask() {
         lock.withLock { _ in
             withUnsafeCurrentTask { task = $0 }
@@ -63,5 +68,5 @@ final class Cancellation: @unchecked Sendable {
         }
     }
 
-    fileprivate func detach() { lock.withLock { _ in task = nil } }
+    fileprivate func keep(_ task: Task<Void, Never>) { lock.withLock { _ in handle = task } }
 }

@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// A thread of its own watches the time, and each cancellation has a thread too. So neither a blocked executor nor a slow
 /// cancellation handler delays the end of a hold.
-final class Scopes: Holder {
+final class Scopes: Holder, LeaveAware {
     /// The longest pause of the watching thread. The thread ends within this time after the last body.
     private static let pauseMax = Duration.milliseconds(100)
 
@@ -135,7 +135,7 @@ final class Scopes: Holder {
     }
 
     /// Cancels everything, now and later, and returns when nothing runs any more, or after ``holdTimeout``.
-    func end() async {
+    func prepareToLeave() async {
         state.withLock { $0.hasEnded = true }
         cancelRunning()
         // Only a cancellation ends the pause early, and the node should then leave sooner.
