@@ -137,6 +137,13 @@ public final class Coordination: Sendable {
     }
 
     package convenience init(_ client: Client, _ policy: MemberPolicy, in cluster: String?) async throws {
+        // A request that was given up could otherwise arrive after its withdrawal, and take a lock that nobody releases.
+        guard policy.keepsOrder else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "Coordination needs its calls in order, which the policy `\(policy)` does not keep. Use `first`, `nearest`, `key` or `named`."
+            )
+        }
         let coordinator = try await client.group(Coordinator.self, Self.turns, through: policy)
         let store = try await client.group(Store.self, Self.values, through: policy)
         let timeout = client.configuration.sessionTimeout
@@ -396,9 +403,9 @@ extension Client {
     /// clock; the last fifth allows for a difference in clock rates. Calls then throw `sessionExpired`; call this
     /// method again.
     ///
-    /// - Parameter policy: Which member is called.
-    /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything, or `invalidConfiguration` if the session is
-    ///   longer than ``Coordination/Options/sessionLimit``.
+    /// - Parameter policy: Which member is called. It must keep calls in order, which `random` and `roundRobin` do not.
+    /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything, or `invalidConfiguration` for such a policy or
+    ///   if the session is longer than ``Coordination/Options/sessionLimit``.
     public func coordination(through policy: MemberPolicy = .first) async throws -> Coordination {
         try await Coordination(self, policy, in: configuration.cluster)
     }

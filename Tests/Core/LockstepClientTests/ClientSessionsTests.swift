@@ -125,6 +125,17 @@ struct ClientSessionsTests {
         #expect(sessions.admit(call(3, after: 2), at: start) == .runs)
     }
 
+    @Test("An update that its client has given up never runs after a later one, also while an earlier one is awaited")
+    func overtakenUpdateNeverRuns() {
+        var sessions = opened(key)
+        for call in [call(0), call(1, after: 0), call(3, after: 0)] {
+            #expect(sessions.admit(call, at: start) == .runs)
+            sessions.note(.result([]), of: call)
+        }
+        #expect(sessions.admit(call(2, after: 1), at: start) == .settled)
+        #expect([1, 2].map { sessions.withdraw($0, of: key) } == [.executed, .notExecuted])
+    }
+
     @Test("No update runs without a session")
     func nothingRunsWithoutASession() {
         var sessions = ClientSessions()

@@ -101,6 +101,17 @@ struct EndOfHoldTests {
         }
     }
 
+    @Test("A client's coordination is refused with a policy that may reorder a request and its withdrawal")
+    func unorderedPolicy() async throws {
+        try await withCoordinations(of: 1) { _, nodes in
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
+            let client = try await Client.connect(configuration)
+            #expect(await code { _ = try await client.coordination(through: .random) } == .invalidConfiguration)
+            await client.close()
+        }
+    }
+
     @Test("A new cluster in memory grants no lock while a holder of the earlier cluster still runs")
     func earlierHolder() async throws {
         try await withCluster(of: 1) { nodes in

@@ -146,7 +146,9 @@ package struct ClientSessions {
         guard call.sequence >= session.settled else { return .settled }
         if let outcome = session.outcomes[call.sequence] { return .known(outcome) }
         if session.omitted.contains(call.sequence) { return .settled }
-        return call.sequence - session.settled < Self.windowMax && session.mayRun(call) ? .runs : .tooEarly
+        guard call.sequence - session.settled < Self.windowMax, session.mayRun(call) else { return .tooEarly }
+        session.omitUpdates(overtakenBy: call)
+        return .runs
     }
 
     /// Records the outcome of an admitted update.
@@ -273,6 +275,14 @@ extension ClientSessions.Session {
         omitted.insert(RangeSet(settled..<number).subtracting(RangeSet(ran.map { $0..<$0 + 1 })), settled: number)
         settled = number
         for sequence in ran { keptBytes -= outcomes.removeValue(forKey: sequence)?.byteCount ?? 0 }
+    }
+
+    /// The client has given up the updates between an update and its predecessor. If one ran later, it would break the order.
+    fileprivate mutating func omitUpdates(overtakenBy call: ClientCallID) {
+        guard call.previous < call.sequence else { return }
+        for sequence in max(call.previous + 1, settled)..<call.sequence where outcomes[sequence] == nil {
+            omit(sequence)
+        }
     }
 
     fileprivate mutating func omit(_ sequence: UInt64) {

@@ -18,10 +18,13 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     private(set) var clients: [CoordinationClient] = []
     private(set) var isClosing = false
 
-    init(_ world: ClusterWorld, injectedBug: CoordinationBug?) {
+    /// - Parameter grace: The grace of a hold; nil for one that the scenario draws.
+    init(_ world: ClusterWorld, injectedBug: CoordinationBug?, grace: Int64? = nil) {
         self.world = world
         self.injectedBug = injectedBug
-        scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
+        var scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
+        if let grace { scenario.grace = grace }
+        self.scenario = scenario
         meetings = MeetingChecker(parties: scenario.parties)
     }
 

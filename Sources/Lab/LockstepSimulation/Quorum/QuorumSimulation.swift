@@ -51,10 +51,12 @@ private final class QuorumRun {
     init(_ simulation: QuorumSimulation) {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
         let (nodeCount, seedCount) = random.draw { $0.pick([(3, 3), (5, 5), (5, 5), (5, 3)]) }
+        // With the longer grace, a hold lasts longer than a new founding takes.
+        let grace = Self.timeout * random.draw { $0.pick([2, 8]) }
         let world = ClusterWorld(
             Self.cluster(of: nodeCount, random), rules: simulation.rules, random: random,
             trace: SimulationTrace(isOn: simulation.isTraced)
-        ) { CoordinationWorkload($0, injectedBug: nil) }
+        ) { CoordinationWorkload($0, injectedBug: nil, grace: grace) }
         guard let workload = world.workload as? CoordinationWorkload else {
             preconditionFailure("a world must have the workload that it was given")
         }
@@ -108,7 +110,9 @@ private final class QuorumRun {
         try expect("a user has the lock") { workload.holds.count > 0 && ledger.answeredCount > 0 && isWhole }
         var isFirst = true
         while now < world.scenario.healTime - 40 * Self.timeout {
-            let fault = random.draw { $0.pick(Fault.allCases) }
+            var fault = random.draw { $0.pick(Fault.allCases) }
+            // Without disks, a restarted node knows only its seeds, which the operator has to keep up to date.
+            if fault == .changeOfVoters, world.disks == nil { fault = .restartBesideHolder }
             note("the next fault: \(fault)")
             try inject(fault, intoCalmCluster: exchange(&isFirst, with: false))
             try pass(timeouts: 0...8)
@@ -127,15 +131,19 @@ private final class QuorumRun {
         world.alive.count { $0.isFormed && $0.view?.members.count == nodes.count } == nodes.count
     }
 
-    /// The node that holds the lock, or else the node that leads views and gathers a first view.
-    private var target: Int {
+    /// The node that holds the lock; nil if the lock is free, or a client holds it.
+    private var holder: Int? {
         let holders = workload.holds.holders.map(\.name)
-        return (world.alive.first { holders.contains($0.name) } ?? world.alive.first)?.index ?? 0
+        return world.alive.first { holders.contains($0.name) }?.index
     }
+
+    /// The node that holds the lock, or else the node that leads views and gathers a first view.
+    private var target: Int { holder ?? world.alive.first?.index ?? 0 }
 
     private func others(than node: Int) -> [Int] { random.draw { $0.shuffled(nodes.filter { $0 != node }) } }
 
     private func inject(_ fault: Fault, intoCalmCluster isCalm: Bool) throws {
+        if fault == .restartBesideHolder { passUntilNextHold() }
         let target = target
         let others = others(than: target)
         let minority = nodes.count / 2
@@ -160,7 +168,7 @@ private final class QuorumRun {
             try pass(timeouts: 5...20)
         case .restartBesideHolder:
             for client in workload.clients { client.happen(.isCut(15 * Self.timeout), until: world.scenario.healTime) }
-            restart(random.oneIn(2) ? nodes : others)
+            restart(holder == nil ? nodes : others)
             try partition([target], timeouts: 5...20)
         case .changeOfVoters:
             try changeVoters()
@@ -176,8 +184,6 @@ private final class QuorumRun {
 
     /// Asks for up to two changes of the voters while the disks are slow, and then restarts a minority of the nodes behind a partition.
     private func changeVoters() throws {
-        // Without disks, a restarted node knows only its seeds, which the operator has to keep up to date.
-        guard world.disks != nil else { return }
         seeds.recordingTime = Int(draw(timeouts: 1...20))
         defer { seeds.recordingTime = 300 }
         for node in nodes.suffix(2) {
@@ -217,6 +223,11 @@ private final class QuorumRun {
 
     private func draw(timeouts: ClosedRange<Int>) -> Int64 {
         Int64(random.pick(timeouts.lowerBound * Int(Self.timeout)...timeouts.upperBound * Int(Self.timeout)))
+    }
+
+    private func passUntilNextHold() {
+        let count = workload.holds.count
+        world.run(to: now + 10 * Self.timeout) { workload.holds.count > count }
     }
 
     private func pass(timeouts: ClosedRange<Int>) throws { try pass(draw(timeouts: timeouts)) }

@@ -35,6 +35,18 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
+    /// The time for which the cluster may have been waiting to pass this process's locks on. On a member it counts from the last
+    /// heartbeat that a majority of the voters has confirmed, and in a client from the last message that the group has received.
+    @_spi(Services)
+    public var timeSinceHoldsConfirmed: Duration {
+        guard let channel = memberChannel else { return timeSinceLeaseExpired }
+        return .nanoseconds(channel.current.registry.pollers.holds.age)
+    }
+
+    /// Makes every incarnation of this member end the work of a holder before it leaves. It does nothing in a client.
+    @_spi(Services)
+    public func register(_ holder: some Holder) { memberChannel?.registry.pollers.retained.add(holder) }
+
     /// The time limit of the node's or the client's calls: the `callTimeout` of its configuration.
     public var usualTimeout: Duration {
         switch way {

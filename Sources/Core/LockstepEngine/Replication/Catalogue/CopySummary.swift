@@ -94,3 +94,17 @@ struct Inheritance: Codable, Sendable {
     /// The reason why the state may lack acknowledged updates.
     var loss: String?
 }
+
+/// A group in memory as a node had it at the end of an incarnation.
+struct RetainedCopy: Sendable {
+    var summary: CopySummary
+    /// The replicas of the group's last view.
+    let replicas: [ClusterView.Member]
+    /// Nil if the node had no replica with the state.
+    var snapshot: ReplicaSnapshot?
+
+    mutating func dropState() {
+        snapshot = nil
+        summary.updates = nil
+    }
+}
