@@ -17,8 +17,8 @@ public final class Coordination: Sendable {
         /// The time that a silent member keeps its holds after the others have excluded it. A member that is cut off
         /// gives up its holds after four fifths of this time, before others can acquire them.
         ///
-        /// The locks of a member that has left or died are free at once. Before a node leaves, it cancels the tasks that run with its
-        /// locks, and waits for their end for at most four fifths of this time.
+        /// The locks of a member that has left, or has died on a single host, are free at once. Before a node leaves, it cancels the
+        /// tasks that run with its locks, and waits for their end for at most four fifths of this time.
         ///
         /// Nil stands for five times `NodeConfiguration.failureTimeout`, and the time must be at least one `failureTimeout`. Each
         /// member keeps its holds for its own value, so a release may change the value one member at a time.

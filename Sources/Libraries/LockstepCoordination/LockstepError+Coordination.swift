@@ -15,8 +15,8 @@ extension LockstepError {
         LockstepError(
             .timedOut,
             """
-            "\(key)" was not available within \(timeout): other tasks hold it or have not arrived, or the cluster does not \
-            answer. Try again, or wait longer.
+            "\(key)" was not available within \(timeout): other tasks hold it or have not arrived, a new cluster in memory \
+            waits for earlier holds to end, or the cluster does not answer. Try again, or wait longer.
             """
         )
     }
@@ -29,7 +29,7 @@ extension LockstepError {
         LockstepError(
             .lost,
             """
-            This process was cut off from the cluster or has lost its session, so "\(key)" may have another holder. \
+            This process was cut off from the cluster, has left it or has lost its session, so "\(key)" may have another holder. \
             The last writes with its token may have been refused.
             """
         )

@@ -63,6 +63,8 @@ package enum DiscoveryStage: Equatable, Sendable, Codable {
     /// The node asks a running cluster for admission.
     case candidate(ClusterID)
     case member(ClusterReport)
+    /// The node is out of its view, and saves its groups in memory before it searches again.
+    case saving
 }
 
 extension DiscoveryStage {
@@ -71,7 +73,7 @@ extension DiscoveryStage {
         case .searching(_, _, let present): present.count <= ControlLimit.membersMax && present.allSatisfy(\.fitsName)
         case .invited(let view, let unconnected):
             view.members.isValid && view.voters.isValid && unconnected.count <= view.members.count
-        case .candidate: true
+        case .candidate, .saving: true
         case .member(let report): report.members.isValid && report.voters.isValid
         }
     }

@@ -107,9 +107,14 @@ public struct ClusterView: Sendable, Hashable, CustomStringConvertible {
         return member.voter.map { voters.contains($0.address) } ?? false
     }
 
-    /// The names of the voters, present or not. A voter that has never been a member has its address.
+    /// The names of the voters, present or not. A voter has its address instead if it has never been a member, or if the member
+    /// with its name listens elsewhere.
     package var voterNames: [String] {
-        (voters?.all.map(\.label) ?? members.filter(votes).map(\.name)).sorted()
+        guard let voters else { return members.filter(votes).map(\.name).sorted() }
+        return voters.all.map { voter in
+            let hasMoved = members.contains { $0.name == voter.name && $0.voter?.address != voter.address }
+            return hasMoved ? voter.address : voter.label
+        }.sorted()
     }
 
     /// Returns how many of some members may fail while the rest are a majority; negative if they are none.

@@ -40,7 +40,8 @@ extension Discovery {
 
     private func isEnough(_ others: [Contact], among voters: Voters) -> Bool {
         let nodes = [own] + others.map(\.hello)
-        return voters.isMajority(of: nodes.map(\.node)) && (nodes.count >= own.expected || nodes.hasHistory)
+        return voters.accepts(seeds: own.seeds) && voters.isMajority(of: nodes.map(\.node))
+            && (nodes.count >= own.expected || nodes.hasHistory)
     }
 
     /// The nodes whose addresses come before this node's address.
@@ -51,7 +52,7 @@ extension Discovery {
     // MARK: - Searching
 
     mutating func search(wallTime: Int64, _ connected: Set<UInt64>) -> Event? {
-        let serving = reports.filter(\.hasMajority)
+        let serving = reports.filter { $0.hasMajority && replacement(of: $0) == nil }
         if let running = serving.max(by: { ($0.id.time, $0.view) < ($1.id.time, $1.view) }) {
             guard running.voters.accepts(seeds: own.seeds) else { return .mismatch(own.mismatch(with: running.voters)) }
             enter(.candidate(running.id))
@@ -199,8 +200,13 @@ extension Discovery {
 
     private func obstacle(among voters: Voters) -> String? {
         if let difference = searching.lazy.compactMap({ own.difference(from: $0.hello) }).first { return difference }
-        if let recorded = own.recordedVoters, !recorded.accepts(seeds: own.seeds) {
-            return own.mismatch(with: recorded)
+        guard voters.accepts(seeds: own.seeds) else { return own.mismatch(with: voters) }
+        let nodes = [own] + contacts.map(\.hello)
+        if nodes.count > 1, !nodes.contains(where: { voters.contains($0.addressText) }) {
+            return """
+                The nodes listen at \(listed(nodes.map(\.addressText).sorted())), and none of these addresses is a voter's. \
+                Spell each node's `listen` exactly like its seed.
+                """
         }
         guard isEnough(waiting, among: voters), leaseWait(for: waiting, among: voters) > 2 * period else { return nil }
         return """

@@ -20,7 +20,7 @@ package struct Discovery {
         case leave(Departure)
     }
 
-    /// The reason why a member without a majority leaves its view.
+    /// The reason why a member leaves its view.
     package enum Departure: Equatable {
         /// The cluster has gone on to a view without this member.
         case excluded(view: UInt64)
@@ -120,6 +120,8 @@ package struct Discovery {
             // A member that reaches too few voters never leaves its view, and must not keep the majority waiting for ever.
             let isExpected = awake - contacts[index].servedAt <= Self.resumingPeriods * period
             if isExpected { survivors[hello.node.name] = awake + Self.returningPeriods * period }
+        case .saving:
+            survivors[hello.node.name] = awake + Self.returningPeriods * period
         case .invited(let view, _):
             // A proposal may have begun without its members knowing it yet, unless it needs this node.
             if !view.contains(own.node.id) { listen() }
@@ -152,6 +154,9 @@ package struct Discovery {
         stage = .member(report)
     }
 
+    /// Notes that this node is out of its view, and will search again when it has saved its groups in memory.
+    package mutating func noteEnd() { enter(.saving) }
+
     // MARK: - Stepping
 
     /// Goes as far as possible. Call it after each event, and at least twice in a period.
@@ -172,6 +177,8 @@ package struct Discovery {
             return hasLasted(!reports.contains { $0.id == id && $0.hasMajority }, periods: 1) ? .startOver : nil
         case .member(let report):
             return departure(from: report).map { .leave($0) }
+        case .saving:
+            return nil
         }
     }
 
@@ -197,7 +204,16 @@ package struct Discovery {
 
     // MARK: - Leaving a view
 
+    /// Returns a serving cluster that has replaced the voters of another. Nodes without a record have founded that other cluster
+    /// from outdated seeds.
+    func replacement(of cluster: ClusterReport) -> ClusterReport? {
+        reports.first { $0.hasMajority && $0.id != cluster.id && $0.voters.hasReplaced(cluster.voters) }
+    }
+
     private mutating func departure(from mine: ClusterReport) -> Departure? {
+        if let replacement = replacement(of: mine) {
+            return hasLasted(true, periods: 1) ? .givesWay(to: replacement.members.map(\.name)) : nil
+        }
         guard !mine.hasMajority else {
             waitingSince = nil
             return nil

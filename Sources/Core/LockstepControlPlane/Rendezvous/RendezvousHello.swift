@@ -38,14 +38,14 @@ package struct RendezvousHello: Equatable, Sendable, Codable {
         let nodes = [self] + others
         guard let recorded = Voters.merging(nodes.compactMap(\.recordedVoters)) else { return Voters(seeds: seeds) }
         let configured = seeds.map { Voter(address: $0) }
-        let isOverruled = nodes.contains { $0.votes.contains(where: \.acceptsLoss) }
-        if isOverruled, recorded.rosters.contains(where: { $0.addresses != seeds }) {
-            return recorded.proposing(configured).established()
-        }
-        guard !recorded.accepts(seeds: seeds) else { return recorded }
-        // An operator has given all these nodes new seeds. That is a change of the voters, which the recorded voters have to carry.
-        let relocated = recorded.relocating(nodes.compactMap(\.node.voter))
-        return (relocated.isValid ? relocated : recorded).proposing(configured)
+        // A voter has moved if its data directory is at another address among the seeds.
+        let relocated = recorded.relocating(nodes.compactMap(\.node.voter).filter { seeds.contains($0.address) })
+        let hasMoved = relocated.isValid && relocated.rosters.map(\.addresses) != recorded.rosters.map(\.addresses)
+        let known = hasMoved ? relocated.proposing(configured) : recorded
+        let isEnough = known.accepts(seeds: seeds) && known.isMajority(of: nodes.map(\.node))
+        let acceptsLoss = nodes.contains { $0.votes.contains(where: \.acceptsLoss) }
+        guard acceptsLoss, !isEnough, known.rosters.contains(where: { $0.addresses != seeds }) else { return known }
+        return recorded.proposing(configured).established()
     }
 
     /// Returns the reason why this node and another cannot be in one first view; nil if they can.

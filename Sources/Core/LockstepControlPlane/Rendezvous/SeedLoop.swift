@@ -28,6 +28,7 @@ package final class SeedLoop: SocketLoop {
         case connected(Set<UInt64>)
         case view(RunningCluster)
         case majority(Bool)
+        case ended
         case stop
     }
 
@@ -63,6 +64,7 @@ package final class SeedLoop: SocketLoop {
         case .connected(let nodes): connected = nodes
         case .view(let cluster): discovery.note(cluster)
         case .majority(let isHeard): discovery.note(hasMajority: isHeard)
+        case .ended: discovery.noteEnd()
         case .stop:
             network.endpoint.visitors.setOpen(false)
             for link in sockets.links { close(link) }

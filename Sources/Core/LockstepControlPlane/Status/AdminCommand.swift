@@ -38,7 +38,7 @@ package enum AdminCommand: Codable, Hashable, Sendable {
         package private(set) var speaker = ""
         /// The incarnation of each member by its name, in the view in which the order arrived.
         package private(set) var members: [String: UInt64] = [:]
-        /// The names of the voters after the order.
+        /// The addresses of the voters after the order; empty on one host.
         package private(set) var voters: [String] = []
         /// The answer to ``AdminCommand/listDenials``.
         package private(set) var denied: [String] = []

@@ -10,6 +10,16 @@ extension LockstepError {
         )
     }
 
+    package static func stateAbsent(_ group: GroupID) -> LockstepError {
+        LockstepError(
+            .stateLost,
+            """
+            No member has the current state of "\(group)". It returns with a node that is only cut off, so repair the network first. \
+            If all nodes with the state have restarted, delete the group with `lockstep group delete`.
+            """
+        )
+    }
+
     package static func replicasDiffer(_ group: GroupID, in properties: [String]) -> LockstepError {
         let reason = describeDispute(in: group, about: properties)
         return LockstepError(.replicasDiffer, "The group \"\(group)\" takes no calls: \(reason).")

@@ -48,6 +48,8 @@ extension MembershipMachine {
     /// Gives up a view of several hosts that has a majority and no possible successor, so that the nodes can found a new cluster.
     /// That happens if the only replicas of a group are silent, or if the members that reach each other are no majority.
     private mutating func noteBlocked(since earlier: Int64?) -> Bool {
+        // The wait for a lease ends without help, and follows the timeout of the lease's holder.
+        guard grantsEnd == nil else { return false }
         let since = earlier ?? detector.awake
         ballots.blockedSince = since
         guard view.voters != nil, detector.awake - since >= settings.blockedTimeout else { return false }

@@ -95,6 +95,12 @@ package struct Voters: Hashable, Sendable, Codable {
         return replaced.contains(fingerprint) || rosters.contains { Self.fingerprint(of: $0.addresses) == fingerprint }
     }
 
+    /// Returns true if the latest set of other voters is one that these voters have replaced since.
+    package func hasReplaced(_ other: Voters) -> Bool {
+        rosters[0].number > other.latest.number && latest.addresses != other.latest.addresses
+            && replaced.contains(Self.fingerprint(of: other.latest.addresses))
+    }
+
     /// Returns the FNV-1a hash of a set of addresses.
     private static func fingerprint(of addresses: [String]) -> UInt64 {
         addresses.sorted().joined(separator: ",").utf8.reduce(0xCBF2_9CE4_8422_2325) {

@@ -67,6 +67,48 @@ struct ClusterVotersTests {
         }
     }
 
+    @Test("Two removals at once leave a cluster that serves")
+    func concurrentRemovals() async throws {
+        try await HostCluster.with { cluster in
+            let nodes = try await cluster.start("abc")
+            async let first = nodes[0].refusal(of: .remove("b", isForced: false))
+            async let second = nodes[0].refusal(of: .remove("c", isForced: false))
+            #expect(await [first, second] == [nil, nil])
+            _ = try await nodes[0].view { $0.members.count == 1 }
+            #expect(try await hostLedger(on: [nodes[0]])[0].deposit(1, to: "x") == 1)
+        }
+    }
+
+    @Test("A voter that returns at another address counts as absent until it is admitted")
+    func otherAddress() async throws {
+        try await HostCluster.with { cluster in
+            let nodes = try await cluster.start("abc")
+            try await cluster.crash("c", seenBy: nodes[0])
+            let other = cluster.address(of: "d")
+            let moved = try await Node.join(cluster.configuration(of: "c") { $0.listen = other })
+            #expect(moved.membership.voters == ["\(cluster.address(of: "c"))", "a", "b"])
+            #expect(await moved.refusal(of: .admit("c")) == nil)
+            #expect(moved.membership.voters == ["a", "b", "c"])
+            await moved.leave()
+        }
+    }
+
+    @Test("A mistyped seed at a restart of all nodes gets an error that names both lists, and changes no voter")
+    func mistypedSeed() async throws {
+        try await HostCluster.with { cluster in
+            try await hostDiary(on: cluster.start("abc"))[0].add(0)
+            await cluster.nodes.crash()
+            let voters = listed("abc".map { "\(cluster.address(of: $0))" })
+            cluster.seeds = "abd"
+            let other = Task { [cluster] in try await cluster.start("b") }
+            let hasty = cluster.configuration(of: "a") { $0.joinTimeout = .seconds(4) }
+            let error = await #expect(throws: LockstepError.self) { try await Node.join(hasty) }
+            #expect(error?.message.contains("the voters of its cluster are \(voters)") == true)
+            other.cancel()
+            _ = await other.result
+        }
+    }
+
     @Test("Seeds that differ from the running voters get an error that names both lists")
     func seedsDifferFromVoters() async throws {
         try await HostCluster.with { cluster in

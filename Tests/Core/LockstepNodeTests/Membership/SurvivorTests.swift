@@ -85,6 +85,23 @@ struct SurvivorTests {
         }
     }
 
+    @Test("A witness reports a state that was lost with all its replicas")
+    func witnessRemembers() async throws {
+        try await HostCluster.with { cluster in
+            async let replicas = { [cluster] in try await cluster.start("ab") }()
+            let witness = try await Node.join(
+                cluster.configuration(of: "c") {
+                    $0.role = .witness
+                    $0.dataDirectory = nil
+                })
+            try await host(on: replicas)[0].add(0)
+            await cluster.nodes.crash("ab")
+            #expect(try await host(on: cluster.start("b"))[0].all().isEmpty)
+            try await cluster.nodes.lines.wait(for: "may have lost acknowledged updates")
+            await witness.leave()
+        }
+    }
+
     @Test("An actor hears that all replicas of the earlier cluster are gone")
     func actorIsTold() async throws {
         try await HostCluster.with { cluster in

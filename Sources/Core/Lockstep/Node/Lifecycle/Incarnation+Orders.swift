@@ -1,4 +1,5 @@
 import LockstepLog
+import LockstepProtocol
 import Logging
 
 extension Incarnation {
@@ -10,7 +11,8 @@ extension Incarnation {
         do {
             try await carryOut(order)
             return AdminCommand.Answer(
-                view, voters: membership.voters, denied: order == .listDenials ? denialKeeper.denials.subjects : [])
+                view, voters: membership.view.voters?.latest.addresses ?? [],
+                denied: order == .listDenials ? denialKeeper.denials.subjects : [])
         } catch {
             let reason = (error as? LockstepError)?.message ?? "\(error)"
             metadata["reason"] = "\(reason)"

@@ -9,7 +9,8 @@ extension Incarnation {
         let deadline = (AdminCommand.timeout * 3 / 4).deadline
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
             let isVoter = view.voters?.all.contains { $0.isCalled(name) } == true
-            let isKnown = try await isForced || isVoter ? true : hasVoter(name)
+            let isRepeated = denialKeeper.denials.denies(.node(name))
+            let isKnown = try await isForced || isVoter || isRepeated ? true : hasVoter(name)
             if name != view.me.name, isKnown {
                 try await membership.removeVoter(name, by: deadline)
                 // A slow disk must not leave the node denied and still a voter.
@@ -24,13 +25,7 @@ extension Incarnation {
             )
         }
         if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
-        if await membership.hasMajority { try await membership.checkRemoval(of: name) }
-        // A member that hangs would delay the change of the voters, so it leaves first unless the majority needs it. The command
-        // repeats its order afterwards.
-        let rest = view.members.filter { $0 != member }
-        if view.surplus(of: rest) < 0, await membership.hasMajority {
-            try await membership.removeVoter(name, by: deadline)
-        }
+        try await membership.removeVoter(beforeItLeaves: member, by: deadline)
         try await membership.remove(member)
         // Not awaited: a member that hangs holds up the catalogue until it has left. The command repeats its order then.
         registry.pollers.first.run { loop in
@@ -46,7 +41,7 @@ extension Incarnation {
             if view.voters != nil, let member = view.members.first(where: { $0.name == name }) {
                 return try await membership.addVoter(member, by: deadline)
             }
-            let advice = view.voters == nil ? "" : " To give a node a vote, start it first."
+            let advice = view.voters == nil ? "" : " It is no member either: to give a node a vote, start it first."
             throw LockstepError(
                 .invalidConfiguration,
                 "\"\(name)\" is not kept out. `lockstep credentials denied` lists the removed nodes.\(advice)")

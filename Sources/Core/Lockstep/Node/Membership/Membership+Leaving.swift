@@ -97,7 +97,7 @@ extension Membership {
         leaveAlarm?.cancel()
         resources.pollers.holds.revoke()
         asking?.cancel()
-        rendezvous.seeds?.tell(.stop)
+        rendezvous.seeds?.tell(error.isFinal ? .stop : .ended)
         exchange.close()
         handedOver.succeed(())
         guard installed != nil else { return joined.fail(error) }

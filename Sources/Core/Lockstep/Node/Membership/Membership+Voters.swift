@@ -12,6 +12,7 @@ extension Membership {
         guard let voters = view.voters else { return }
         let pollers = resources.pollers
         if pollers.retained.voters?.latest.addresses != voters.latest.addresses { warnOfSeeds(unlike: voters) }
+        if installed == nil, me.mayVote, !view.votes(me) { warnOfAbsentVoters(in: view) }
         pollers.retained.voters = voters
         let bytes = WireWriter.bytes(ofPlain: voters)
         guard let log = pollers.log, log.store.manifest.voters != bytes || isRecordingVoters else {
@@ -40,6 +41,15 @@ extension Membership {
             metadata: ["voters": "\(listed(voters.latest.addresses))", "seeds": "\(listed(seeds))"])
     }
 
+    private func warnOfAbsentVoters(in view: MembershipView) {
+        let present = view.members.compactMap(\.voter?.address)
+        let absent = view.voters?.latest.addresses.filter { !present.contains($0) } ?? []
+        guard !absent.isEmpty else { return }
+        logger.warning(
+            "this node has no vote while voters are absent; if it is one of them, spell its `listen` like its seed, or admit it",
+            metadata: ["listen": "\(me.voter?.address ?? "")", "absent": "\(listed(absent))"])
+    }
+
     /// Gives a member a vote, and returns when a majority has recorded that.
     func addVoter(_ member: ClusterView.Member, by deadline: Int64) async throws {
         guard let voter = member.voter else {
@@ -48,7 +58,9 @@ extension Membership {
                 "\"\(member.name)\" is a reader, and cannot vote. Restart it with another role, and admit it again.")
         }
         try await changeVoters(by: deadline) { voters in
-            voters.contains { $0.address == voter.address } ? voters : voters + [voter]
+            guard !voters.contains(where: { $0.address == voter.address }) else { return voters }
+            // A voter that has come back at another address gives up its previous place.
+            return voters.filter { $0.name != voter.name } + [voter]
         }
     }
 
@@ -59,9 +71,20 @@ extension Membership {
         try await changeVoters(by: deadline) { try self.voters($0, without: name) }
     }
 
-    /// Throws unless the members that this node hears are a majority of the voters without a node.
-    func checkRemoval(of name: String) throws {
-        if let voters = machine.view.voters { _ = try self.voters(voters.latest.voters, without: name) }
+    /// Takes the vote from a member before it leaves, so that several removals at once cannot cost the majority.
+    ///
+    /// A member that hangs keeps every view from beginning. It keeps its vote until the command repeats its order, unless the
+    /// majority needs the member.
+    func removeVoter(beforeItLeaves member: ClusterView.Member, by deadline: Int64) async throws {
+        guard hasMajority else { return }
+        let before = view
+        do {
+            try await removeVoter(member.name, by: min(deadline, configuration.failureTimeout.deadline))
+        } catch let error as LockstepError where error.code == .outcomeUnknown {
+            let mayHang = machine.view.number == before.number
+            if mayHang, before.surplus(of: before.members.filter { $0 != member }) >= 0 { return }
+            try await removeVoter(member.name, by: deadline)
+        }
     }
 
     private func voters(_ voters: [Voter], without name: String) throws(LockstepError) -> [Voter] {

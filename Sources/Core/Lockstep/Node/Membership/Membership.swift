@@ -240,7 +240,15 @@ public actor Membership {
     /// - Parameter names: The names of the members, or of the ``voters``.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is unknown.
     public func forget(_ names: [String]) throws {
-        if let ending { throw ending }
+        if let ending {
+            guard !ending.isFinal else { throw ending }
+            throw LockstepError(
+                .notExecuted,
+                """
+                Nothing is forgotten, because this node is in no view. Give the command to a node that still is a member. If there is \
+                none, take the lost voters out of the seeds, and use `lockstep log recover --accept-loss`.
+                """, cause: ending)
+        }
         if let voters = machine.view.voters { return try forget(names, among: voters) }
         let records = try names.map { name in
             guard let record = machine.view.members.first(where: { $0.name == name }) else {

@@ -160,7 +160,8 @@ struct Diagnosis {
         if report.state == .member, report.members.count + report.quarantines.count < report.expected {
             add(
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
-                "Start the missing nodes: `lockstep status` shows why they are gone.")
+                "Start the missing nodes: `lockstep status` shows why they are gone. If you have taken them out, lower `expecting`."
+            )
         }
         for member in report.members where member.role == .witness && !report.voters.contains(member.name) {
             add(

@@ -129,6 +129,11 @@ struct CatalogueEntry: Codable, Sendable {
             "\"\(member.name)\" had a copy from an earlier cluster, and joined after the group had begun without it"
     }
 
+    mutating func noteForgotten(by member: ClusterView.Member) {
+        inheritance.loss =
+            "\"\(member.name)\" remembers a state from an earlier cluster, and the group has begun without it"
+    }
+
     /// True if the group has been active in this cluster.
     var hasBegun: Bool { stage == .lost ? history != nil : stage != .waiting }
 
@@ -237,7 +242,7 @@ struct CatalogueEntry: Codable, Sendable {
         if let durable, let directory { return durable.objection(to: directory) }
         guard durable != nil || directory != nil else { return nil }
         return
-            "the other members keep it \(durable == nil ? "in memory" : "on disk"). Give it the same `durability` on all members"
+            "the other members keep it \(durable == nil ? "in memory" : "on disk"). Give it the same `durability` on all members, and a data directory to all or none"
     }
 
     /// Begins a durable group within a view, if it has all offers. A view for each new group would cost an entry in all other logs.

@@ -388,6 +388,18 @@ package struct CatalogueState: Codable, Sendable {
     /// Returns the reason why a group in memory may lack acknowledged updates; nil if it has lost none.
     package func stateLoss(of group: GroupID) -> String? { groups[group.name]?.inheritance.loss }
 
+    /// Records a loss that a member has noticed; false if a loss is known already, or the group is gone.
+    mutating func noteForgotten(_ group: GroupID, by member: ClusterView.Member) -> Bool {
+        guard hasBegun(group), stateLoss(of: group) == nil else { return false }
+        groups[group.name]?.noteForgotten(by: member)
+        return true
+    }
+
+    /// Returns the reports on all groups in memory that have begun.
+    func summaries(in view: ClusterView) -> [GroupID: CopySummary] {
+        groups.keys.reduce(into: [:]) { $0[GroupID($1)] = summary(of: GroupID($1), in: view) }
+    }
+
     /// The groups that have not begun, and had a state in an earlier cluster.
     var inheritingGroups: [GroupID] { groups.compactMap { $1.inheritance.reports.isEmpty ? nil : GroupID($0) } }
 

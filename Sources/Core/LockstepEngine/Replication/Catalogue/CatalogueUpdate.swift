@@ -7,6 +7,8 @@ package enum CatalogueUpdate: Codable, Sendable {
     /// The sender lacks the state of a group, and no other member is known to have it. The sender repeats this in each
     /// view.
     case unrestored(group: String, view: UInt64)
+    /// The sender remembers a state of a group in memory from an earlier cluster, and the group has begun without that state.
+    case forgotten(group: String)
     /// A former member has ended, so that it reads no message any more.
     case ended(node: UInt64)
     /// The result of the sender's placement function for a group.
@@ -41,7 +43,8 @@ package enum CatalogueUpdate: Codable, Sendable {
         switch self {
         case .host(let registration): registration.group
         case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
-            .undecodable(let group, _), .durable(let group, _), .drained(let group, _), .audit(let group, _):
+            .undecodable(let group, _), .durable(let group, _), .drained(let group, _), .audit(let group, _),
+            .forgotten(let group):
             group
         case .ended, .leaving, .retired, .deletion, .denial, .complete, .balance, .overdue: nil
         }

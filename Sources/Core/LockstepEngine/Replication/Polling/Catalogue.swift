@@ -204,6 +204,9 @@ package final class Catalogue: Replica, StatefulReplica, ReplicaState {
             case .leaving:
                 state.noteLeaving(sender)
                 pending?.succeed(())
+            case .forgotten(let group):
+                if state.noteForgotten(GroupID(group), by: sender) { logLoss(of: GroupID(group)) }
+                pending?.succeed(())
             case .retired(let name):
                 state.retire(name)
                 pending?.succeed(())

@@ -12,6 +12,9 @@ extension PollerLoop {
         let whole = Set(engines.filter { $0.value.hasState }.map { $0.value.group })
         fail(error, deliversTheRest: false)
         guard rules.contains(.survivor) else { return }
+        if ownCatalogue != nil, view.me.role == .witness {
+            retained.observed.merge(catalogue.state.summaries(in: view)) { earlier, _ in earlier }
+        }
         for engine in engines {
             let group = engine.value.group
             guard var summary = catalogue.state.summary(of: group, in: view) else { continue }
@@ -31,6 +34,17 @@ extension PollerLoop {
                 retained[group] = copy
                 endCapture()
             }
+        }
+    }
+
+    /// Lets a witness report the groups that have begun without the state that it remembers.
+    func reportForgottenStates() {
+        guard view.me.role == .witness, catalogue.isWhole else { return }
+        for (group, earlier) in poller.retained.observed.sorted(by: { $0.key.name < $1.key.name }) {
+            guard let present = catalogue.state.summary(of: group, in: view) else { continue }
+            poller.retained.observed[group] = nil
+            guard present.cluster != earlier.cluster, present.origin != earlier.origin else { continue }
+            announce(.forgotten(group: group.name))
         }
     }
 

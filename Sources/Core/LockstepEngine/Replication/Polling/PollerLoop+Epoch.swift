@@ -142,7 +142,9 @@ extension PollerLoop {
             }
         } else if catalogue.state.isLost(group) {
             // A node may still bring a copy of a group that has not begun in this cluster.
-            guard catalogue.state.hasBegun(group) else { return engine.value.queue.refuse(because: .stateLost(group)) }
+            guard catalogue.state.hasBegun(group) else {
+                return engine.value.queue.refuse(because: .stateAbsent(group))
+            }
             engine.value.fail(LockstepError.stateLost(group))
         } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
             engine.value.fail(LockstepError.outvoted(group))
@@ -186,6 +188,7 @@ extension PollerLoop {
     func noteCatalogue() {
         let changed = ownCatalogue?.takeChangedGroups()
         enter(changed)
+        reportForgottenStates()
         if deferredView.follow(catalogue.state, changed: changed, in: view) { membership.requestView(in: view.number) }
         for other in others {
             other.run { [catalogue] loop in

@@ -6,6 +6,7 @@ package final class RetainedState: Sendable {
     private struct State {
         var voters: Voters?
         var copies: [GroupID: RetainedCopy] = [:]
+        var observed: [GroupID: CopySummary] = [:]
         var capturesLeft = 0
         var holders: [WeakHolder] = []
     }
@@ -40,6 +41,12 @@ package final class RetainedState: Sendable {
             guard previous?.snapshot != nil else { return }
             BlockingThread.run(named: "lockstep-state") { withExtendedLifetime(previous) {} }
         }
+    }
+
+    /// The groups in memory of earlier clusters, as a witness has seen them. A witness hosts no group, and so has no copy.
+    var observed: [GroupID: CopySummary] {
+        get { state.withLock(\.observed) }
+        set { state.withLock { $0.observed = newValue } }
     }
 
     /// Notes that a copy is being captured on another thread. Returns the closure that notes the end of that work.
