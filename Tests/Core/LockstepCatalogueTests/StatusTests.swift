@@ -149,11 +149,12 @@ struct StatusTests {
         }
     }
 
-    @Test("A new cluster logs that it begins without state", .timeLimit(.minutes(1)))
+    @Test("A new cluster logs that its groups in memory have only the state of survivors", .timeLimit(.minutes(1)))
     func aNewClusterLogsThatItIsEmpty() async throws {
         let cluster = ClusterFixture(size: 1)
         let nodes = try await cluster.found()
-        try await cluster.log.wait(for: "the cluster begins, and no group in memory has any state")
+        try await cluster.log.wait(
+            for: "the cluster begins, and groups in memory have only the state of surviving nodes")
         await leave(nodes)
     }
 }

@@ -112,7 +112,7 @@ struct ClientServerTests {
 
 @Suite("Clients over TCP", .timeLimit(.minutes(2)))
 struct ClientStreamTests {
-    private let cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(2))
+    private let cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(3))
 
     @Test("A TCP client continues with another member when its member dies")
     func goOnWithAnotherMember() async throws {

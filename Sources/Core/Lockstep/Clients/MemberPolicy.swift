@@ -20,7 +20,7 @@ public enum MemberPolicy: Sendable, Hashable {
 
 extension MemberPolicy {
     /// True if the updates of a pipeline run in the order in which they were begun.
-    package var keepsOrder: Bool { self != .random && self != .roundRobin }
+    public var keepsOrder: Bool { self != .random && self != .roundRobin }
 
     /// The properties of a member that policies use.
     struct Candidate: Hashable {

@@ -82,7 +82,9 @@ extension Discovery {
 
     /// Returns the other members of the first view; nil if this node has to wait, or an earlier voter gathers.
     private mutating func choose(from waiting: [Contact], among voters: Voters, canGather: Bool) -> [Contact]? {
-        let isOverdue = hasLasted(canGather, periods: Self.listeningPeriods)
+        // A survivor begins to listen only when it returns, so the wait for it does not count.
+        let isWaiting = canGather && survivors.isEmpty
+        let isOverdue = hasLasted(isWaiting, periods: Self.listeningPeriods)
         let ready = isOverdue ? waiting.filter(\.stage.isQuiet) : waiting
         let votersFirst =
             ready.filter { votes($0.hello.node, among: voters) } + ready.filter { !votes($0.hello.node, among: voters) }
@@ -93,7 +95,7 @@ extension Discovery {
             if case .searching(_, let canGather, _) = $0.stage { canGather } else { false }
         }
         // Nodes that are started together get one period to arrive.
-        let isComplete = chosen.count + 1 >= own.expected || hasLasted(canGather, periods: 1)
+        let isComplete = chosen.count + 1 >= own.expected || hasLasted(isWaiting, periods: 1)
         guard canGather, isQuiet, !isPreceded, isComplete, chosen.allSatisfy(\.stage.isQuiet),
             isEnough(chosen, among: voters), leaseWait(for: chosen, among: voters) <= 0
         else { return nil }

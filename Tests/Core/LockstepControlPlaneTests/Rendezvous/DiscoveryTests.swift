@@ -78,7 +78,7 @@ struct DiscoveryTests {
         #expect(departure(of: other, current, hearing: wiped, outdated) == nil)
     }
 
-    @Test("The founders wait for a survivor for as long as it saves its state")
+    @Test("The founders wait for a survivor while it saves its state, and while it listens afterwards")
     func slowSurvivor() {
         let nodes = [1, 2, 3].map { hello(UInt64($0), at: $0, seeds: [1, 2, 3], record([1, 2, 3])) }
         var discovery = Discovery(nodes[0], period: 10, leaseTerm: 0, now: 0)
@@ -88,9 +88,12 @@ struct DiscoveryTests {
             discovery.hear(nodes[2], Presence(number: 1, stage: .saving), now: time)
             _ = discovery.step(now: time, wallTime: time, connected: [])
         }
-        #expect(discovery.stage.isSearching)
-        discovery.hear(nodes[2], Presence(number: 2, stage: searching), now: 1001)
+        let listening = DiscoveryStage.searching(isQuiet: false, canGather: true, present: [])
+        discovery.hear(nodes[2], Presence(number: 2, stage: listening), now: 1001)
         _ = discovery.step(now: 1001, wallTime: 1001, connected: [])
+        #expect(discovery.stage.isSearching)
+        discovery.hear(nodes[2], Presence(number: 3, stage: searching), now: 1002)
+        _ = discovery.step(now: 1002, wallTime: 1002, connected: [])
         #expect(!discovery.stage.isSearching)
     }
 }

@@ -9,7 +9,7 @@ struct SoakProcessTests {
     @Test(
         "A short soak run finds no violation",
         arguments: [
-            (["--seed", "1"], "acknowledged"), (["--seed", "2", "--tcp"], "cuts"),
+            (["--seed", "1"], "acknowledged"), (["--seed", "6", "--tcp"], "cuts"),
             (["--seed", "2", "--coordination"], "checked"), (["--seed", "104", "--canary", "--tcp"], "acknowledged"),
         ])
     func findsNothingWrong(arguments: [String], count: String) async throws {

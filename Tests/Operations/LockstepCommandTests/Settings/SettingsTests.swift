@@ -30,7 +30,7 @@ struct SettingsTests {
     @Test("Each environment variable sets its property of the node's configuration")
     func variables() throws {
         var expected = plain
-        expected.listen = "a.shop:1"
+        expected.listen = "r.shop:1"
         expected.seeds = ["a.shop:1", "[fd00::7]:2"]
         expected.fabric = .verbs(device: "mlx5_0", port: 2, .tls(.folder("/tls")))
         expected.key = .file("/key")
@@ -57,7 +57,7 @@ struct SettingsTests {
         expected.rdmaTrafficClass = 106
         expected.rdmaServiceLevel = 5
         let given = settings([
-            "LISTEN": "a.shop:1", "SEEDS": "a.shop:1, [fd00::7]:2", "FABRIC": "verbs:mlx5_0:2", "SECURITY": "tls:/tls",
+            "LISTEN": "r.shop:1", "SEEDS": "a.shop:1, [fd00::7]:2", "FABRIC": "verbs:mlx5_0:2", "SECURITY": "tls:/tls",
             "KEY_FILE": "/key", "DATA_DIRECTORY": "/data", "MONITORING": "0.0.0.0:3", "ROLE": "reader",
             "LABELS": "zone=z,rack=r", "REJOIN": "automatically", "JOIN_TIMEOUT": "1h", "LEAVE_TIMEOUT": "2m",
             "LAG_LIMIT": "80ms", "QUARANTINE_TIME": "7s",

@@ -110,13 +110,14 @@ extension Membership {
     private func changeVoters(by deadline: Int64, _ change: ([Voter]) throws -> [Voter]) async throws {
         while let voters = machine.view.voters {
             if let ending { throw ending }
-            if !voters.isChanging {
+            // The program sees a view later than the machine does.
+            if !voters.isChanging, view.voters?.rosters.map(\.number) == [voters.latest.number] {
                 let wanted = try change(voters.latest.voters)
                 guard wanted != voters.latest.voters else { return }
-                let view = machine.view
-                machine.noteWanted(wanted, in: view.number)
-                for member in view.members where member != me {
-                    rendezvous.mesh.send(.wantedVoters(wanted, view: view.number), to: member.incarnation)
+                let number = machine.view.number
+                machine.noteWanted(wanted, in: number)
+                for member in machine.view.members where member != me {
+                    rendezvous.mesh.send(.wantedVoters(wanted, view: number), to: member.incarnation)
                 }
             }
             guard now() < deadline else {
