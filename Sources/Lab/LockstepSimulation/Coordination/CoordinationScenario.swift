@@ -34,7 +34,7 @@ struct CoordinationScenario: Sendable {
     }
 
     /// The time that a silent member keeps its holds, by the simulated clock.
-    var grace: Int64
+    private(set) var grace: Int64
     let sessionTimeout: Int64
     let clientCount: Int
     let usersPerMember: Int

@@ -18,13 +18,10 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     private(set) var clients: [CoordinationClient] = []
     private(set) var isClosing = false
 
-    /// - Parameter grace: The grace of a hold; nil for one that the scenario draws.
-    init(_ world: ClusterWorld, injectedBug: CoordinationBug?, grace: Int64? = nil) {
+    init(_ world: ClusterWorld, injectedBug: CoordinationBug?) {
         self.world = world
         self.injectedBug = injectedBug
-        var scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
-        if let grace { scenario.grace = grace }
-        self.scenario = scenario
+        scenario = world.random.draw { CoordinationScenario(&$0, cluster: world.scenario) }
         meetings = MeetingChecker(parties: scenario.parties)
     }
 

@@ -51,12 +51,10 @@ private final class QuorumRun {
     init(_ simulation: QuorumSimulation) {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
         let (nodeCount, seedCount) = random.draw { $0.pick([(3, 3), (5, 5), (5, 5), (5, 3)]) }
-        // With the longer grace, a hold lasts longer than a new founding takes.
-        let grace = Self.timeout * random.draw { $0.pick([2, 8]) }
         let world = ClusterWorld(
             Self.cluster(of: nodeCount, random), rules: simulation.rules, random: random,
             trace: SimulationTrace(isOn: simulation.isTraced)
-        ) { CoordinationWorkload($0, injectedBug: nil, grace: grace) }
+        ) { CoordinationWorkload($0, injectedBug: nil) }
         guard let workload = world.workload as? CoordinationWorkload else {
             preconditionFailure("a world must have the workload that it was given")
         }
@@ -169,7 +167,8 @@ private final class QuorumRun {
         case .restartBesideHolder:
             for client in workload.clients { client.happen(.isCut(15 * Self.timeout), until: world.scenario.healTime) }
             restart(holder == nil ? nodes : others)
-            try partition([target], timeouts: 5...20)
+            // Nodes without a history wait for all nodes, so only a client can still hold the lock when they have founded a cluster.
+            try partition(holder == nil ? [] : [target], timeouts: 5...20)
         case .changeOfVoters:
             try changeVoters()
         case .crossfire:
@@ -225,9 +224,13 @@ private final class QuorumRun {
         Int64(random.pick(timeouts.lowerBound * Int(Self.timeout)...timeouts.upperBound * Int(Self.timeout)))
     }
 
+    /// Runs until a hold has just begun, which is that of a client if there are any.
     private func passUntilNextHold() {
-        let count = workload.holds.count
-        world.run(to: now + 10 * Self.timeout) { workload.holds.count > count }
+        var count = workload.holds.count
+        world.run(to: now + 15 * Self.timeout) {
+            exchange(&count, with: workload.holds.count) < workload.holds.count
+                && (workload.clients.isEmpty || holder == nil)
+        }
     }
 
     private func pass(timeouts: ClosedRange<Int>) throws { try pass(draw(timeouts: timeouts)) }

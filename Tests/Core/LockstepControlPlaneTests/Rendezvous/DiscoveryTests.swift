@@ -61,8 +61,10 @@ struct DiscoveryTests {
 
     @Test("A cluster of outdated seeds gives way to the cluster that has replaced them, and not the reverse")
     func outdatedCluster() {
-        let (outdated, current) = (record([1]), record([1], [1, 2, 3]))
-        let (wiped, other) = (hello(1, at: 1, seeds: [1], nil), hello(2, at: 2, seeds: [1], current))
+        let outdated = record([1])
+        let current = record([1], [1, 2, 3])
+        let wiped = hello(1, at: 1, seeds: [1], nil)
+        let other = hello(2, at: 2, seeds: [1], current)
         func departure(of own: RendezvousHello, _ mine: Voters, hearing peer: RendezvousHello, _ theirs: Voters)
             -> Discovery.Event?
         {
