@@ -6,7 +6,7 @@ import Testing
 @testable import LockstepCoordination
 
 /// A client of the cluster of a node.
-private func connect(
+func connect(
     to node: Node, sessionTimeout: Duration = .seconds(30), callTimeout: Duration = .seconds(30)
 ) async throws -> Client {
     var configuration = ClientConfiguration(cluster: node.configuration.cluster)

@@ -87,9 +87,7 @@ struct EndOfHoldTests {
     @Test("A client that is closed ends its closures before the members free its locks")
     func closedClient() async throws {
         try await withCoordinations(of: 1) { coordinations, nodes in
-            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
-            configuration.key = nodes[0].configuration.key
-            let client = try await Client.connect(configuration)
+            let client = try await connect(to: nodes[0])
             let events = Shared<[String]>([])
             async let first = code { try await holdUntilCancelled(client.coordination(), events) }
             while events.withLock({ $0.isEmpty }) { try await Task.sleep(for: .milliseconds(1)) }
@@ -104,9 +102,7 @@ struct EndOfHoldTests {
     @Test("A client's coordination is refused with a policy that may reorder a request and its withdrawal")
     func unorderedPolicy() async throws {
         try await withCoordinations(of: 1) { _, nodes in
-            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
-            configuration.key = nodes[0].configuration.key
-            let client = try await Client.connect(configuration)
+            let client = try await connect(to: nodes[0])
             #expect(await code { _ = try await client.coordination(through: .random) } == .invalidConfiguration)
             await client.close()
         }

@@ -36,7 +36,6 @@ public enum HoldWatch {
 
     /// The name is hashed, because an abstract address has room for only 107 bytes.
     private static func prefix(of cluster: String) -> String {
-        let hash = cluster.utf8.reduce(0) { StableHash.mix($0, UInt64($1)) }
-        return "lockstep-holds/\(getuid())/\(hash)/"
+        "lockstep-holds/\(getuid())/\(StableHash.of(cluster))/"
     }
 }

@@ -61,7 +61,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// voters could have continued without the node. In every other case the members log an error, and ``GroupStatus/stateLoss``
     /// says why. See <doc:Failures>.
     public var outdatedCopy = OutdatedCopy.keep
-    /// True if a durable group of one host goes on with fewer replicas than a majority of its voters, down to a single copy. The
+    /// True if a durable group of one host continues with fewer replicas than a majority of its voters, down to a single copy. The
     /// group shrinks only if all members that host it set this. A node with ``NodeConfiguration/seeds`` refuses the option.
     ///
     /// By default the group is suspended instead, so that any majority of its data directories can restart it. A group that has

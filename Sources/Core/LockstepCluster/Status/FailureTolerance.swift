@@ -1,7 +1,7 @@
 extension GroupStatus {
     /// The number of further members that may fail at once, whichever they are, while the cluster and all its groups keep serving.
     ///
-    /// The number counts hosts that fail or are cut off. A cluster of one host goes on with fewer members if their
+    /// The number counts hosts that fail or are cut off. A cluster of one host continues with fewer members if their
     /// processes end, because the kernel reports that.
     public struct FailureTolerance: Sendable, Hashable, Codable, CustomStringConvertible {
         /// The number of failures; 0 also if the cluster or a group has stopped already.

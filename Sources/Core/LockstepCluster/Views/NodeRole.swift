@@ -3,7 +3,7 @@
 public enum NodeRole: String, Sendable, Hashable, Codable, CaseIterable {
     /// Groups may have replicas on the node. Between hosts it votes if it is a seed, or an operator has admitted it.
     case member
-    /// The node votes like a member, and hosts nothing. With one, a cluster of two other nodes goes on when one of them
+    /// The node votes like a member, and hosts nothing. With one, a cluster of two other nodes continues when one of them
     /// fails: two alone cannot, since neither would know whether the other is gone or only cut off.
     case witness
     /// A node without a vote that may hold replicas, which receive every update and answer queries. Readers come and go

@@ -64,7 +64,7 @@ extension Discovery {
             enter(invitation(view, connected))
             return nil
         }
-        // Of two nodes that differ, the seed with the lesser address goes on waiting.
+        // Of two nodes that differ, the seed with the lesser address keeps waiting.
         let seeds = contacts.filter { $0.stage.isQuiet && own.seeds.contains($0.hello.addressText) }
         for seed in seeds where seed.hello.addressText < own.addressText || !own.seeds.contains(own.addressText) {
             if let difference = own.difference(from: seed.hello) { return .mismatch(difference) }

@@ -58,6 +58,6 @@ package enum Exclusion: Hashable, Sendable {
     case demoted(view: UInt64)
     /// The node was away for so long that no member still has the decision of its view.
     case forgotten(view: UInt64)
-    /// The member has given up a view that cannot go on, and knows no decision on the next view.
+    /// The member has given up a view that cannot continue, and knows no decision on the next view.
     case abandoned(view: UInt64)
 }

@@ -72,7 +72,8 @@ extension MembershipMachine {
 
     // MARK: - Survivors
 
-    /// Returns the members that leave voluntarily and are heard, as far as the rest can go on. The leader leaves last.
+    /// Returns the members that leave voluntarily and are heard, as far as the other members can continue without them.
+    /// The leader leaves last.
     private func leavers(among members: [MemberRecord]) -> PeerSet {
         var leavers = PeerSet()
         for member in members.reversed() where row(of: member)?.isLeaving == true {
