@@ -130,7 +130,7 @@ package struct Rules: OptionSet, Sendable {
     package static let record = Rules(rawValue: 1 << 48)
     /// Give the state of a group in memory to the next cluster.
     package static let survivor = Rules(rawValue: 1 << 49)
-    /// Grant no hold of coordination in memory before the holds of earlier clusters have ended.
+    /// Grant no hold of a new history before the holds of earlier clusters have ended.
     package static let waitOut = Rules(rawValue: 1 << 54)
 
     package static let founding: Rules = [.listen, .giveWay]

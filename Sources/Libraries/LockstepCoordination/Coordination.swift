@@ -40,10 +40,10 @@ public final class Coordination: Sendable {
         /// The other members replace replicas that leave. Until then their calls throw `notReplica`: a program on such
         /// a member uses ``Lockstep/Client/coordination(through:)``.
         public var replicas: Int?
-        /// The longest `sessionTimeout` that a client may have, if coordination is in memory and the voters are on several hosts.
+        /// The longest `sessionTimeout` that a client may have, if the voters are on several hosts.
         ///
-        /// Such a cluster cannot know the holds of an earlier cluster. So it grants its first lock only this long after it has
-        /// begun, or after ``grace`` if that is longer. Set it to zero if no client uses coordination.
+        /// Coordination that begins empty, from a backup or after a loss of data cannot know the holds of an earlier cluster. So it
+        /// grants its first lock only after this time, or after ``grace`` if that is longer. Set it to zero if no client uses coordination.
         public var sessionLimit = Duration.seconds(30)
 
         /// Creates options that suit most clusters.
@@ -120,16 +120,15 @@ public final class Coordination: Sendable {
         earlierHolds: EarlierHolds, placement: ReplicaPlacement = .everyone, _ options: GroupOptions
     ) async throws {
         var options = options
-        let isDurable = options.durability != .inMemory
         // Values travel as bytes, which all programs decode alike.
         options.assumesEqualBuilds = true
         options.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
         let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
-            Coordinator(actorSystem: $0, isDurable: isDurable)
+            Coordinator(actorSystem: $0)
         }
         options.allowedAtMemoryLimit = ["remove"]
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
-        let declaration = Declaration(coordinator, grace: grace, earlierHolds: isDurable ? nil : earlierHolds)
+        let declaration = Declaration(coordinator, grace: grace, earlierHolds: earlierHolds)
         // The local replica has executed every published change, and running on its thread saves a wake-up.
         self.init(
             coordinator, store, in: cluster, holdTimeout: holdTimeout, on: host.executor, .local,
@@ -151,8 +150,8 @@ public final class Coordination: Sendable {
             throw LockstepError(
                 .invalidConfiguration,
                 """
-                `sessionTimeout` is \(timeout), and coordination in memory allows at most \(limit). Shorten it, raise \
-                `sessionLimit` on the members, or give the members data directories.
+                `sessionTimeout` is \(timeout), and coordination allows at most \(limit). Shorten it, or raise \
+                `sessionLimit` on the members.
                 """)
         }
         self.init(

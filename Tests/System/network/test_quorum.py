@@ -10,6 +10,7 @@ import itertools
 import os
 import random
 import secrets
+import shutil
 import time
 
 import pytest
@@ -26,7 +27,7 @@ pytestmark = pytest.mark.isolated
 FAILURE_SECONDS = 0.2
 # The default of `Coordination.Options.grace`.
 GRACE_SECONDS = 5 * FAILURE_SECONDS
-# The session of the client. Coordination in memory grants nothing for this long after each founding.
+# The session of the client. Coordination that begins empty grants nothing for this long.
 SESSION_SECONDS = 10 * FAILURE_SECONDS
 RECOVERY_SECONDS = 60
 PEER_PORT = 7400
@@ -42,6 +43,10 @@ def milliseconds(seconds):
 def node_of(process):
     """Returns the node of a process: "a" for "a.3", which is the third process of that node."""
     return process.partition(".")[0]
+
+
+def data_directory(node):
+    return MEMORY / f"data-{node}"
 
 
 def paths_between(some, others):
@@ -120,7 +125,7 @@ class Contenders(contextlib.AbstractContextManager):
             return settings
         if self._is_durable:
             # A kill loses no written data, so a real disk would add only the time of its syncs.
-            settings["LOCKSTEP_DATA_DIRECTORY"] = str(MEMORY / f"data-{node}")
+            settings["LOCKSTEP_DATA_DIRECTORY"] = str(data_directory(node))
         return settings | {
             "LOCKSTEP_EXPECTING": str(len(self.members)),
             "LOCKSTEP_LISTEN": f"{self._hosts[node].address}:{PEER_PORT}",
@@ -356,11 +361,14 @@ def kill_all(cluster, chance, term):
     cluster.kill(cluster.members)
 
 
-def restart_without_client(cluster, chance, term):
+def restart_without_client(cluster, chance, term, loses_directories=False):
     """A client leads, and is cut off while all members restart. The new cluster must wait for the end of the client's hold."""
     client_term = cluster.elect_client()
     cluster.cut_off([CLIENT])
     cluster.kill(cluster.members)
+    if loses_directories:
+        for member in cluster.members:
+            shutil.rmtree(data_directory(member))
     cluster.start(cluster.members)
     cluster.wait_for_leader(cluster.members)
     cluster.wait_until(lambda: client_term.has_ended, "the client gives up its hold")
@@ -438,6 +446,13 @@ def test_there_are_never_two_holds_or_two_clusters(name, option, size, tmp_path)
             violations = cluster.violations()
             assert not violations, f"After fault {number}, {fault.__name__}: {violations[0]}"
     print(f"{name}, seed {seed}, {time.monotonic() - start:.0f} s: {summarize(faults, cluster.events)}.")
+
+
+def test_a_cluster_that_has_lost_all_directories_waits_for_the_hold_of_a_client(option, tmp_path):
+    with Contenders(tmp_path, member_count=3, is_durable=True) as cluster:
+        restart_without_client(cluster, random.Random(option("seed", 1)), cluster.heal(), loses_directories=True)
+        # The counters have lost their state, which this fault cannot avoid.
+        assert not [violation for violation in cluster.violations() if violation.rule == Rule.ONE_HOLD]
 
 
 def test_the_checker_finds_a_split_when_majorities_are_not_counted_over_the_voters(option, tmp_path):

@@ -6,13 +6,12 @@ import Synchronization
 final class Declaration: Sendable {
     private let coordinator: Coordinator.Handle
     private let grace: Duration
-    /// Nil if coordination is durable, and so knows all holds.
-    private let earlierHolds: EarlierHolds?
+    private let earlierHolds: EarlierHolds
     /// The last incarnation that has sent its declaration.
     private let declaredBy = Mutex<UInt64?>(nil)
     private let opening = Mutex<Task<Void, any Error>?>(nil)
 
-    init(_ coordinator: Coordinator.Handle, grace: Duration, earlierHolds: EarlierHolds?) {
+    init(_ coordinator: Coordinator.Handle, grace: Duration, earlierHolds: EarlierHolds) {
         self.coordinator = coordinator
         self.grace = grace
         self.earlierHolds = earlierHolds
@@ -26,17 +25,16 @@ final class Declaration: Sendable {
             return
         }
         _ = try await coordinator.pipeline.declare(
-            grace: grace, sessionLimit: earlierHolds?.sessionLimit,
-            opening: earlierHolds?.remainingTime == .zero ? incarnation : nil)
+            grace: grace, sessionLimit: earlierHolds.sessionLimit,
+            opening: earlierHolds.remainingTime == .zero ? incarnation : nil)
         declaredBy.withLock { $0 = incarnation }
     }
 
-    /// Begins to open the gates of coordination in memory, as soon as this node is a member and the earlier holds have ended.
+    /// Begins to open the gates, as soon as this node is a member and the earlier holds have ended.
     ///
     /// - Parameter ended: An incarnation that is about to leave its cluster.
     func openGates(after ended: UInt64? = nil) {
-        guard let earlierHolds else { return }
-        let task = Task { [coordinator, grace] in
+        let task = Task { [coordinator, grace, earlierHolds] in
             while !coordinator.group.hasLeft {
                 do {
                     if let incarnation = coordinator.group.incarnation, incarnation != ended {
@@ -59,7 +57,7 @@ final class Declaration: Sendable {
             grace: grace, sessionLimit: holds.sessionLimit, opening: wait == .zero ? incarnation : nil)
         guard !isOpen else { return }
         coordinator.group.logger?.notice(
-            "no lock is granted until the holds of an earlier cluster have ended; a data directory avoids this wait",
+            "no lock is granted until the holds of an earlier cluster have ended",
             metadata: ["at most": "\(wait)"])
         try await holds.waitOut()
         _ = try await coordinator.declare(grace: grace, sessionLimit: holds.sessionLimit, opening: incarnation)

@@ -1,6 +1,6 @@
 @_spi(Services) import Lockstep
 
-/// The holds that an earlier cluster may have granted. Coordination in memory does not know them, and has to wait for their end.
+/// The holds that an earlier cluster may have granted. A new history of coordination does not know them, and has to wait for their end.
 package enum EarlierHolds: Sendable {
     /// All holders run on this host, whose kernel shows them.
     case onThisHost(cluster: String)

@@ -25,9 +25,8 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var tokenBase: UInt64 = 0
     /// The history that has set ``tokenBase``.
     private var tokenHistory: HistoryID?
-    /// False for coordination in memory: a new cluster does not know the holds that earlier clusters have granted.
-    private var knowsAllHolds: Bool
-    /// The history in which the holds of earlier clusters have ended.
+    /// The history in which the holds of earlier histories have ended. A history that begins empty, from a backup or after a loss
+    /// does not know those holds.
     private var openHistory: HistoryID?
     /// The terms that the last member has declared; nil before the first member has.
     private var terms: ClientTerms?
@@ -46,14 +45,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// The most due items that one update requeues, because all other updates wait meanwhile.
     private static let resumedMax = 64
 
-    init(actorSystem: LockstepSystem, isDurable: Bool) {
-        self.actorSystem = actorSystem
-        knowsAllHolds = isDurable
-    }
-
     // MARK: - Gates
 
-    private var isOpen: Bool { knowsAllHolds || openHistory == context.history }
+    private var isOpen: Bool { openHistory == context.history }
 
     /// Admits the caller and returns its token, or queues it behind the waiting claims.
     distributed func enter(
@@ -444,7 +438,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Returns the terms for clients; nil until a member has declared them.
     @Query
-    distributed func clientTerms() -> ClientTerms? { knowsAllHolds ? ClientTerms(sessionLimit: nil) : terms }
+    distributed func clientTerms() -> ClientTerms? { terms }
 
     func viewChanged(_ view: GroupView) {
         defer { for member in view.gone { graces[member.incarnation] = nil } }
