@@ -25,8 +25,10 @@ struct DrainCommand: ParsableCommand {
             throw ProgramFailure(
                 "No node \"\(name)\" runs on this host. Drain it on its host, or use `lockstep remove`.")
         }
-        try departure.give(
-            .drain(isForced: departure.force), to: .local(node), advice: "It goes on handing over: see its log.")
+        let route = OrderRoute.local(node)
+        let voters = try departure.give(
+            .drain(isForced: departure.force), to: route, advice: "It continues to hand over its state: see its log.")
+        route.announce(voters: voters)
     }
 }
 
@@ -51,7 +53,7 @@ struct RemoveCommand: ParsableCommand {
             .remove(departure.name, isForced: departure.force), to: node,
             advice: "End its process. If the others are no majority, use `lockstep members forget` then.")
         // A member's denial can become durable only after that member has left. The repeated order waits for that.
-        try node.give(.remove(departure.name, isForced: true))
+        node.announce(voters: try node.give(.remove(departure.name, isForced: true)).voters)
     }
 }
 
@@ -77,13 +79,18 @@ struct AdmitCommand: ParsableCommand {
     func run() throws {
         let route = try OrderRoute.find(in: cluster)
         let answer = try route.give(.admit(name))
-        guard answer.members[name] == nil else {
-            return Terminal.writeLine(
-                "The voters of \(route.cluster) are \(answer.voters.joined(separator: ", ")). Make them the seeds of all nodes."
-            )
-        }
+        guard answer.members[name] == nil else { return route.announce(voters: answer.voters) }
         Terminal.writeLine("\(name) may join \(route.cluster) again.")
         Terminal.writeLine("Between hosts it joins without a vote. Admit it again when it runs, to make it a voter.")
+    }
+}
+
+extension OrderRoute {
+    /// Prints the voters after a change. A cluster on one host has none.
+    fileprivate func announce(voters: [String]) {
+        guard !voters.isEmpty else { return }
+        Terminal.writeLine(
+            "The voters of \(cluster) are \(voters.joined(separator: ", ")). Make them the seeds of all nodes.")
     }
 }
 
@@ -104,9 +111,15 @@ struct Departure: ParsableArguments {
     var timeout = Duration.seconds(60)
 
     /// Gives an order, and waits until the member has left. The error at the timeout ends with `advice`.
-    func give(_ order: AdminCommand, to node: OrderRoute, advice: String) throws {
-        let incarnation = try node.give(order).members[name]
-        guard incarnation != nil else { return Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.") }
+    ///
+    /// - Returns: The voters that the node has named in its answer.
+    @discardableResult
+    func give(_ order: AdminCommand, to node: OrderRoute, advice: String) throws -> [String] {
+        let answer = try node.give(order)
+        guard let incarnation = answer.members[name] else {
+            Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.")
+            return answer.voters
+        }
         let deadline = ContinuousClock.now + timeout
         while !hasLeft(incarnation, asking: node) {
             guard .now < deadline else {
@@ -115,9 +128,10 @@ struct Departure: ParsableArguments {
             usleep(50_000)
         }
         Terminal.writeLine("\(name) has left \(node.cluster).")
+        return answer.voters
     }
 
-    private func hasLeft(_ incarnation: UInt64?, asking route: OrderRoute) -> Bool {
+    private func hasLeft(_ incarnation: UInt64, asking route: OrderRoute) -> Bool {
         // A supervisor may have started the next incarnation already.
         // A node that does not answer is asked again, unless it is the node that has left.
         if let members = try? route.give(.listMembers).members { return members[name] != incarnation }

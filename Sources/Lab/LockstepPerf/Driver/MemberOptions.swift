@@ -12,8 +12,8 @@ struct MemberOptions: ParsableArguments {
     @Option var name: String
     @Option var expecting: Int
     @Option var parent: Int32
-    /// The address at which members ask for the cluster; nil over shared memory.
-    @Option var seed: NodeAddress?
+    /// The addresses of the first members, which are the voters; none over shared memory.
+    @Option(name: .customLong("seed")) var seeds: [NodeAddress] = []
     /// This member's own host, if that is not the seed's.
     @Option var host: String?
     @Option var fabric = PerfFabric.sharedMemory
@@ -40,11 +40,11 @@ struct MemberOptions: ParsableArguments {
         configuration.regionBytes = regionBytes
         configuration.pollers = .count(pollers)
         configuration.monitoring = monitoring.settings
-        if let seed {
-            configuration.fabric = fabric.choice(
-                forMember: Int(name.dropFirst()) ?? 0, credentials: credentials)
-            configuration.seeds = [seed]
-            configuration.listen = name == "m0" ? seed : NodeAddress(host ?? seed.host, port: 0)
+        if let first = seeds.first {
+            let number = Int(name.dropFirst()) ?? 0
+            configuration.fabric = fabric.choice(forMember: number, credentials: credentials)
+            configuration.seeds = seeds
+            configuration.listen = number < seeds.count ? seeds[number] : NodeAddress(host ?? first.host, port: 0)
             // All members share the processors, and a silent one cannot be told from one that waits for its turn.
             configuration.failureTimeout = .seconds(1)
         }

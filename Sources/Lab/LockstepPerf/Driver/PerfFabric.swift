@@ -19,12 +19,11 @@ enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         """
     )
 
-    /// Returns the address at which the members ask for the cluster, with a port that is free now.
-    func seed() throws -> String? {
-        switch self {
-        case .sharedMemory: nil
-        case .tcp, .tls, .verbs: "127.0.0.1:\(try PlainSocket.listening().port())"
-        }
+    /// Returns the addresses of some voters, with ports that are free now. Members that share memory have none.
+    func seeds(_ count: Int) throws -> [String] {
+        guard self != .sharedMemory else { return [] }
+        // Each voter has an address of its own, because the system may offer one free port twice.
+        return try (1...count).map { "127.0.0.\($0)" }.map { "\($0):\(try PlainSocket.listening(at: $0).port())" }
     }
 
     /// True if the fabric is compared with a plain TCP connection.

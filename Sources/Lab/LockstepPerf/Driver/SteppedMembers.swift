@@ -47,8 +47,12 @@ final class SteppedMembers {
         command: [String], count: Int, timeout: Duration, fabric: PerfFabric, network: HostNetwork?,
         folder: TemporaryFolder?
     ) throws {
-        let seed = try network == nil ? fabric.seed() : "\(HostNetwork.address(of: 0)):7400"
-        self.command = command + (seed.map { ["--seed", $0, "--fabric", fabric.rawValue] } ?? [])
+        // A durable group with a single voter syncs twice for each update, which no real cluster does.
+        let voterCount = folder == nil ? 1 : count
+        let seeds =
+            try network == nil
+            ? fabric.seeds(voterCount) : (0..<voterCount).map { "\(HostNetwork.address(of: $0)):7400" }
+        self.command = command + seeds.flatMap { ["--seed", $0] } + ["--fabric", fabric.rawValue]
         self.timeout = timeout
         self.network = network
         self.folder = folder

@@ -49,6 +49,24 @@ struct ClusterVotersTests {
         }
     }
 
+    @Test("A durable group on every member serves with a majority of the voters, although further nodes have stopped")
+    func furtherNodesDoNotCount() async throws {
+        try await HostCluster.with { cluster in
+            let voters = try await cluster.start("abc")
+            let diaries = try await hostDiary(on: voters)
+            for diary in try await hostDiary(on: cluster.start("de")) { try await diary.add(0) }
+            while try await diaries[0].group.status().storage?.holders.count != 5 {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            #expect(try await diaries[0].group.status().storage?.voters == ["a", "b", "c"])
+
+            for name in ["d", "e", "c"] { try await cluster.crash(name, seenBy: voters[0]) }
+            try await diaries[0].add(1)
+            await cluster.nodes.crash()
+            try await hostDiary(on: cluster.start("bc"))[0].add(2)
+        }
+    }
+
     @Test("The removal of a voter is refused if the remaining voters would have no majority, even with force")
     func removalNeedsMajority() async throws {
         try await HostCluster.with { cluster in

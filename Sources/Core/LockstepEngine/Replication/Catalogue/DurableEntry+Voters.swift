@@ -30,6 +30,10 @@ extension DurableEntry {
         in view: ClusterView
     ) -> HolderSet? {
         let holders = names(of: members)
+        // A group that is on all voters of the cluster has no other voters, so it serves whenever the cluster does.
+        let isOnAllVoters =
+            plan.isEveryone && view.voters != nil && view.members.filter(view.votes).allSatisfy(\.role.hosts)
+        let voting = isOnAllVoters ? names(of: members.filter(view.votes)) : holders
         let dropped = Set(passedOver.compactMap(directory))
         // A new directory takes the place of the former directory of the same node.
         let former = (vote.sets.last?.voters ?? firstVoters(in: view)).filter { identity, name in
@@ -39,16 +43,19 @@ extension DurableEntry {
         // A failure leaves the number of voters as it is. If there is no room for both, a new holder replaces an absent voter.
         let room =
             switch plan {
-            case .everyone: max(former.count + (vote.sets.isEmpty ? holders.count : 0), expected)
+            case .everyone:
+                max(
+                    former.count + (vote.sets.isEmpty ? voting.count : 0), expected,
+                    view.voters?.latest.voters.count ?? 0)
             case .spread(let count, _): count
             case .custom: vote.sets.isEmpty ? 0 : former.count
             }
-        let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - holders.count))
-        let shrinks = mayShrink(from: holders.count + kept.count, in: view)
+        let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - voting.count))
+        let shrinks = mayShrink(from: voting.count + kept.count, in: view)
         let set = HolderSet(
             id: .init(term: vote.term, view: view.number), holders: holders,
-            voters: shrinks ? holders : holders.merging(kept) { first, _ in first }, leases: leaseTimes(of: replicas))
-        return holders.count >= set.majority ? set : nil
+            voters: shrinks ? voting : voting.merging(kept) { first, _ in first }, leases: leaseTimes(of: replicas))
+        return voting.count >= set.majority ? set : nil
     }
 
     /// Returns the voters that a new group takes over from the cluster, so that it serves whenever the cluster does.

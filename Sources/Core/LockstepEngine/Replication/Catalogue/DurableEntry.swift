@@ -356,14 +356,15 @@ package struct DurableEntry: Codable, Sendable {
         return stage == .catchingUp ? !isRestoring : vote.sets.last?.isLike(next) != true
     }
 
-    /// Returns true if a directory has entries that no recovery can need: it is no voter, and all voters are holders that have these entries.
+    /// Returns true if a directory has entries that no recovery can need: it is no holder, and all voters are holders that have these entries.
     func canSpare(log end: LogPosition, of directory: UInt64) -> Bool {
-        guard end.index > 0, stage == .established, let set = vote.sets.last, set.voters == set.holders,
-            set.voters[directory] == nil
+        guard end.index > 0, stage == .established, let set = vote.sets.last,
+            set.votingHolderCount == set.voters.count, set.holders[directory] == nil
         else { return false }
         // The logs of one term are prefixes of each other. A log of an earlier term may have entries that an accepted loss has given up.
         let known = hosts[directory]?.directory.lastSet
-        let wasReplacedInItsTerm = known?.id.term == end.term && known?.voters[directory] == nil
+        let wasReplacedInItsTerm =
+            known?.id.term == end.term && known?.voters[directory] == nil && known?.holders[directory] == nil
         return end.term == vote.term || wasReplacedInItsTerm
     }
 

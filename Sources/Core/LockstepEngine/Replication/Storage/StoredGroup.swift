@@ -12,7 +12,7 @@ package struct HolderSet: Sendable, Hashable, Codable {
     package let id: ID
     /// The names of the holders, by the identities of their data directories.
     package let holders: [UInt64: String]
-    /// The names of the voters, by the identities of their data directories. The holders are a majority of the voters.
+    /// The names of the voters, by the identities of their data directories. Most voters are holders, and a holder may have no vote.
     package let voters: [UInt64: String]
     /// The `failureTimeout` of each replica in nanoseconds, by name. A replica that is no holder has a lease too.
     let leases: [String: Int64]
@@ -21,7 +21,10 @@ package struct HolderSet: Sendable, Hashable, Codable {
     package var majority: Int { voters.count / 2 + 1 }
 
     /// True if some majority of the voters contains just one holder, as with two holders of three voters.
-    package var isThin: Bool { holders.count + majority <= voters.count + 1 }
+    package var isThin: Bool { votingHolderCount + majority <= voters.count + 1 }
+
+    /// The number of holders that are voters.
+    var votingHolderCount: Int { holders.keys.count { voters[$0] != nil } }
 
     /// Returns true if another set differs from this set by its ID at most.
     func isLike(_ other: HolderSet) -> Bool { (holders, voters, leases) == (other.holders, other.voters, other.leases) }
