@@ -1,11 +1,15 @@
 """Faults of one node, each of which lasts for a `with` block. A filter drops only packets between nodes, and spares the clients."""
 
+import atexit
 import collections
 import contextlib
+import functools
 import glob
 import os
 import re
 import secrets
+import shutil
+import tempfile
 import time
 from pathlib import Path
 
@@ -153,8 +157,16 @@ def _own_control_group(controller):
     return next(path.lstrip("/") for _, controllers, path in lines if controller in controllers.split(","))
 
 
+@functools.cache
+def _true_timers():
+    library = Path(tempfile.mkdtemp(prefix="lockstep-timers-")) / "true_timers.so"
+    atexit.register(shutil.rmtree, library.parent)
+    run("cc -shared -fPIC -o", library, Path(__file__).with_name("true_timers.c"))
+    return library
+
+
 def false_clock(**settings):
     """Returns the environment in which libfaketime changes the wall clock of a process, with further settings of that library."""
     [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
     # Without FAKETIME_SHARED a Swift program gets no arguments: findings/swift-loses-arguments-under-libfaketime.sh.
-    return {"LD_PRELOAD": library, "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_SHARED": "/none /none", **settings}
+    return {"LD_PRELOAD": f"{_true_timers()} {library}", "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_SHARED": "/none /none", **settings}
