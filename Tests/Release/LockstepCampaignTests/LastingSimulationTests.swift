@@ -24,10 +24,10 @@ struct LastingSimulationTests {
     private static let needs: [String: (LastingScenario, Violation.Property)] = [
         "arbiter": (LastingScenario(.cutLinks, nodes: 5, isDurable: false), .exclusion),
         "demotion": (LastingScenario(.slowDisk), .speed),
-        "guard": (LastingScenario(.slowDisk, .killsBefore, nodes: 5), .majority),
+        "guard": (LastingScenario(.slowDisk, .killsBefore, nodes: 5, needing: 4), .majority),
         "quarantine": (LastingScenario(.slowDisk, .endsInQuarantine, rank: 1), .quarantine),
         "probation": (LastingScenario(.slowDisk, rank: 2), .probation),
-        "pardon": (LastingScenario(.slowDisk, .killsInQuarantine, nodes: 5, rank: 3), .progress),
+        "pardon": (LastingScenario(.slowDisk, .killsInQuarantine, nodes: 5, needing: 4, rank: 3), .progress),
     ]
 
     @Test(

@@ -117,9 +117,13 @@ final class ClusterWorld {
         workload.begin(in: self)
     }
 
-    /// Returns the voters of a world without seeds: its founders, unless they are on one host.
+    /// Returns the voters of a world without seeds: its founders, unless they are on one host. Nodes with directories are all voters,
+    /// because the voters of a durable group would otherwise change from one cluster to the next.
     private func firstVoters(_ founders: [ClusterProcess]) -> Voters? {
-        sharesMemory ? nil : Voters(seeds: founders.compactMap(\.record.voter?.address))
+        guard !sharesMemory else { return nil }
+        guard disks != nil else { return Voters(seeds: founders.compactMap(\.record.voter?.address)) }
+        let voters = (0..<scenario.nodeCount).filter { !scenario.readers.contains($0) }
+        return Voters(seeds: voters.map { SimulatedMember.voter(of: Peer($0)).address })
     }
 
     @discardableResult

@@ -35,8 +35,14 @@ package struct LastingScenario: Sendable, CustomStringConvertible {
     /// The rank of the faulty node when the fault begins. Rank 0 is the leader.
     private(set) var rank: Int
     let isDurable: Bool
+    /// The number of members without which the group does not serve: a majority, unless the placement needs more.
+    let neededCount: Int
 
-    package init(_ fault: Fault, _ course: Course = .lasts, nodes: Int = 3, rank: Int = 0, isDurable: Bool = true) {
+    package init(
+        _ fault: Fault, _ course: Course = .lasts, nodes: Int = 3, needing: Int? = nil, rank: Int = 0,
+        isDurable: Bool = true
+    ) {
+        neededCount = needing ?? nodes / 2 + 1
         self.fault = fault
         self.course = course
         nodeCount = nodes
@@ -58,6 +64,10 @@ package struct LastingScenario: Sendable, CustomStringConvertible {
         for course in [Course.lasts, .endsInQuarantine, .killsBefore, .killsInQuarantine] {
             kinds.append(LastingScenario(.slowDisk, course, nodes: nodes))
         }
+        // The cluster's majority does not protect a group that needs more members. Only the guard and the pardon do.
+        for course in [Course.killsBefore, .killsInQuarantine] where nodes == 5 {
+            kinds.append(LastingScenario(.slowDisk, course, nodes: nodes, needing: 4))
+        }
         var faults: [Fault] = [.lossyLink, .deadChannel, .blackHole, .throttled]
         if nodes == 5 { faults.append(.cutLinks) }
         for fault in faults {
@@ -77,6 +87,6 @@ package struct LastingScenario: Sendable, CustomStringConvertible {
     }
 
     package var description: String {
-        "\(fault) at rank \(rank) of \(nodeCount) nodes, \(isDurable ? "durable" : "in memory"), \(course)"
+        "\(fault) at rank \(rank) of \(nodeCount) nodes, \(neededCount) of them needed, \(isDurable ? "durable" : "in memory"), \(course)"
     }
 }

@@ -58,7 +58,10 @@ private final class LastingRun {
         let world = ClusterWorld(
             Self.cluster(of: scenario.nodeCount), rules: simulation.rules, random: random,
             trace: SimulationTrace(isOn: simulation.isTraced)
-        ) { PacedWorkload($0, scenario.isDurable ? setup.options : GroupOptions()) }
+        ) {
+            PacedWorkload(
+                $0, scenario.isDurable ? setup.options : GroupOptions(), .everyone(atLeast: scenario.neededCount))
+        }
         guard let workload = world.workload as? PacedWorkload else {
             preconditionFailure("a world must have the workload that it was given")
         }
@@ -116,7 +119,7 @@ private final class LastingRun {
         let ranked = world.alive.first?.view?.members.map(\.peer.index) ?? []
         let node = ranked[scenario.rank]
         let others = world.random.draw { $0.shuffled(ranked.filter { $0 != node }) }
-        let minority = Array(others.prefix(scenario.nodeCount / 2))
+        let minority = Array(others.prefix(scenario.nodeCount - scenario.neededCount))
         // The other end of a dead channel may be left out too.
         workload.callers = Array(others.suffix(scenario.fault == .deadChannel ? 1 : 2))
         if scenario.course == .killsBefore { try kill(minority) }
@@ -213,7 +216,7 @@ private final class LastingRun {
         }
         for member in installation.slow {
             demotions[member.peer.index] = time
-            guard 2 * view.members.count > scenario.nodeCount else {
+            guard view.members.count >= scenario.neededCount else {
                 throw Violation(.majority, "The demotion of node \(member.name) leaves only \(view.names).")
             }
             guard scenario.regainsSpeed || world.impairment == nil else {

@@ -7,11 +7,13 @@ final class PacedWorkload: Workload {
     let book = CallChecker()
     private unowned let world: ClusterWorld
     private let options: GroupOptions
+    private let placement: ReplicaPlacement
 
     /// The time between two calls of a caller that is answered in time.
     private static let interval = 800
 
-    init(_ world: ClusterWorld, _ options: GroupOptions) {
+    init(_ world: ClusterWorld, _ options: GroupOptions, _ placement: ReplicaPlacement) {
+        self.placement = placement
         self.world = world
         self.options = options
     }
@@ -21,7 +23,7 @@ final class PacedWorkload: Workload {
     func begin(in world: ClusterWorld) { makeCalls() }
 
     func makeProgram(on engine: ClusterEngine) -> any Program {
-        CallProgram(engine, [(DurableSetup.group, .everyone, book)], options: options)
+        CallProgram(engine, [(DurableSetup.group, placement, book)], options: options)
     }
 
     private func makeCalls() {

@@ -128,7 +128,8 @@ struct ShardSetup: Sendable {
         tuning.partEntries = 1
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
-        if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
+        // The obstacles end like any other fault. Otherwise every resize may meet one until the run is over.
+        if random.oneIn(3) { tuning.obstacles = (oneIn: 5, lastVersion: 200) }
         // Large entries make a run several times longer, and the runs without faults search for injected bugs, which need none.
         if random.oneIn(4), hasFaults {
             tuning.inlineBytes = 256
