@@ -410,6 +410,9 @@ let package = Package(
         .tests(
             "Libraries/LockstepCoordinationTests",
             ["Lockstep", "LockstepCoordination", "LockstepModels", "LockstepTesting"]),
+        .tests(
+            "Libraries/LockstepContainmentTests",
+            ["Lockstep", "LockstepCoordination", "LockstepShards", "LockstepTesting"]),
         .tests("Libraries/LockstepShardEvolutionTests", ["Lockstep", "LockstepShards", "LockstepTesting"]),
         .tests("Libraries/LockstepShardsTests", ["Lockstep", "LockstepShards", "LockstepTesting", .deque, .logging]),
         .tests(

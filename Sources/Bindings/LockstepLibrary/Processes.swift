@@ -24,7 +24,7 @@ extension Node: Process {
     func close() async throws { await leave() }
 }
 
-/// A client that opens its sessions for coordination at their first use, and again after they have expired.
+/// A client that opens its sessions for coordination at their first use.
 final class ClientProcess: Process {
     let client: Client
     private let coordination = Mutex<Coordination?>(nil)
@@ -35,13 +35,7 @@ final class ClientProcess: Process {
 
     func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value {
         let start = ContinuousClock.now
-        if let known = coordination.withLock({ $0 }) {
-            do {
-                return try await work(known, timeout)
-            } catch let error as LockstepError where error.code == .sessionExpired {
-                coordination.withLock { if $0 === known { $0 = nil } }
-            }
-        }
+        if let known = coordination.withLock({ $0 }) { return try await work(known, timeout) }
         // A timeout of zero waits for the cluster's answer, as no timeout does. So the rest of another timeout stays positive.
         let limit = timeout == .zero ? nil : timeout
         var rest: Duration? { limit.map { max($0 - (.now - start), .nanoseconds(1)) } }

@@ -84,7 +84,12 @@ void lockstep_crash_begin(const char *path, uint64_t build, uint64_t term) {
     running.note.term = term;
 }
 
-void lockstep_crash_mark(uint64_t index) { running.note.index = index; }
+void lockstep_crash_mark(uint64_t index) {
+    running.note.index = index;
+    running.note.call = 0;
+}
+
+void lockstep_crash_mark_call(uint64_t call) { running.note.call = call; }
 
 void lockstep_crash_end(void) {
     running.note.index = 0;

@@ -21,6 +21,8 @@ struct ActorDescription {
     let effectDefaults: [EffectDefault]
     /// The types in `call(Office.self, …)`, as expressions.
     let calledActors: [String]
+    /// True for an actor of a service whose updates need no rollback.
+    let checksBeforeChanging: Bool
     /// True if the user chose the actor system.
     var namesItsSystem = false
     /// True if the user has a `context` of another kind: the macro's is left out then.
@@ -36,6 +38,10 @@ struct ActorDescription {
         self.level = level
         name = declaration.name.text
         calledActors = CalledActors.all(in: declaration)
+        checksBeforeChanging =
+            declaration.inheritanceClause?.inheritedTypes.contains {
+                $0.type.trimmedDescription == "ChecksBeforeChanging"
+            } == true
         effectDefaults = EffectDefault.all(in: declaration)
         let modifier = declaration.modifiers.accessModifier ?? ""
         access = ["public", "package"].contains(modifier) ? "\(modifier) " : ""

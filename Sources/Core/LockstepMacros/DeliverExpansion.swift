@@ -3,7 +3,11 @@ extension ActorDescription {
     var deliverMember: String {
         let ofShard = ofShards("self.lockstepShard.deliver(&call, in: self)").first
         let cases =
-            methods.flatMap { $0.lines { [$0.deliverCase(isOfShard: ofShard != nil)] } } + [
+            methods.flatMap {
+                $0.lines {
+                    [$0.deliverCase(isOfShard: ofShard != nil, isAtomic: isAtomic($0), needsActor: needsCreation)]
+                }
+            } + [
                 "default:\n    \(ofShard ?? "call.rejectUnknownMethod()")"
             ]
         // Inside a deprecated method a call of another causes no warning.
@@ -13,18 +17,37 @@ extension ActorDescription {
         let dispatch = "switch call.method {\n\(cases.joined(separator: "\n"))\n}"
         return """
             /// Runs the method that a delivered call names.
-            \([dispatch].inBraces(after: heading))
+            \((atomicFunction + [dispatch]).inBraces(after: heading))
             """
+    }
+
+    /// Returns true if the state is copied before a method runs. An actor by key always runs on a copy.
+    private func isAtomic(_ method: MethodDescription) -> Bool {
+        // In a shard, any method throws if it uses a key that it has not named.
+        method.kind == .update && keyType == nil && !checksBeforeChanging && (method.canThrow || isSharded)
+    }
+
+    /// True if an actor by key exists only after a method that is marked `@Creates`.
+    var needsCreation: Bool { methods.contains { $0.elements.contains(where: \.creates) } }
+
+    /// The local function that runs a method, and restores the properties if the method throws.
+    private var atomicFunction: [String] {
+        guard methods.contains(where: { $0.elements.contains(where: isAtomic) }) else { return [] }
+        let copies = properties.flatMap { $0.lines { $0.isConstant ? [] : ["let p\($0.index) = self.\($0.name)"] } }
+        let body = copies + [assignments.inBraces(after: "return try self.actorSystem.attempt(method)")]
+        return [body.inBraces(after: "func atomically<Value>(_ method: () throws -> Value) throws -> Value")]
     }
 }
 
 extension MethodDescription {
-    fileprivate func deliverCase(isOfShard: Bool) -> String {
+    fileprivate func deliverCase(isOfShard: Bool, isAtomic: Bool, needsActor: Bool) -> String {
+        let invocation = isAtomic ? "try atomically { \(self.invocation) }" : self.invocation
         let arguments = parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
         let declarations = (hasActorKey ? ["let actorKey: Key"] : []) + arguments
         let statements =
             declarations + admission + roomChecks + [decoding]
-            + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["\(reply) { \(invocation) }"])
+            + (isOfShard && (keys != nil || kind == .update)
+                ? runInShard(invocation, needsActor: needsActor) : ["\(reply) { \(invocation) }"])
         let shorter = shorterForms.map { form in
             condition(of: form).map { "\(form.number) where \($0)" } ?? "\(form.number)"
         }
@@ -34,10 +57,12 @@ extension MethodDescription {
     }
 
     /// The code that runs the method if its keys are free in this shard, and restricts it to them.
-    private var runInShard: [String] {
+    private func runInShard(_ invocation: String, needsActor: Bool) -> [String] {
+        let presence = creates ? ", presence: .created" : needsActor ? ", presence: .required" : ""
         let run =
             hasActorKey
-            ? "lockstepActors.run(actorKey, keys, isQuery: \(isQuery), in: self)" : "lockstepShard.run(keys, in: self)"
+            ? "lockstepActors.run(actorKey, keys, isQuery: \(isQuery)\(presence), in: self)"
+            : "lockstepShard.run(keys, in: self)"
         return [
             "let keys = \(namedKeys(among: parameters.indices.map { "a\($0)" }, actorKey: "actorKey"))",
             "guard self.lockstepShard.admits(&call, keys, isQuery: \(isQuery), in: self) else { return }",

@@ -51,6 +51,8 @@ struct MethodDescription {
     let since: Int?
     /// The names of the parameters that are keys; nil unless the method is marked `@Keyed`.
     var keys: [String]?
+    /// True if the method is marked `@Creates`.
+    var creates = false
     /// True if the key of an actor by key travels before the arguments.
     var hasActorKey = false
     /// The method's source location, if known.
@@ -80,6 +82,7 @@ struct MethodDescription {
         isDeprecated = function.attributes.deprecate
         since = function.attributes.since
         keys = function.keyNames
+        creates = function.attributes.has("Creates")
         access = function.modifiers.accessInHandle
     }
 

@@ -30,18 +30,23 @@ extension ActorDescription {
         let migratedMaps = ofShards("try self.lockstepShard.migrate(Sharded.keyedMaps, in: &reader)")
         let migrated = migrations.flatMap { migration in migration.lines { [$0.running] } }
         let read = properties.flatMap { property in property.lines { [$0.reading] } }
+        let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
+        let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")
+        let body = [level, migratedMaps, migrated, read, readShard, assignments, restoreShard].flatMap(\.self)
+        return """
+            /// Replaces the replicated properties by those of a snapshot, or throws and changes nothing.
+            \(body.inBraces(after: "\(access)func readState(from reader: inout Lockstep.StateReader) throws"))
+            """
+    }
+
+    /// The statements that give each variable the value that is named by its index.
+    var assignments: [String] {
         // Observers may change other properties, so properties without observers come last.
         let observed = properties.flatMap { property in property.lines { $0.isObserved ? [$0.assignment] : [] } }
         let plain = properties.flatMap { property in
             property.lines { $0.isObserved || $0.isConstant ? [] : [$0.assignment] }
         }
-        let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
-        let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")
-        let body = [level, migratedMaps, migrated, read, readShard, observed, plain, restoreShard].flatMap(\.self)
-        return """
-            /// Replaces the replicated properties by those of a snapshot, or throws and changes nothing.
-            \(body.inBraces(after: "\(access)func readState(from reader: inout Lockstep.StateReader) throws"))
-            """
+        return observed + plain
     }
 }
 

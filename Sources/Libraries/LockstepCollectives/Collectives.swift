@@ -57,7 +57,7 @@ public final class Collectives: Sendable {
 
     package init(_ client: Client) async throws {
         tuning = Tuning()
-        let teams = try await client.group(Teams.self, Teams.group)
+        let teams = try await client.session(with: Teams.self, Teams.group)
         let mailboxes = Mailboxes()
         self.teams = teams
         self.mailboxes = mailboxes

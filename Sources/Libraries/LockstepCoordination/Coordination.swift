@@ -396,11 +396,11 @@ extension Client {
     /// try await coordination.lock("runway-3").withLock { token in try await land(token) }
     /// ```
     ///
-    /// Call this once and keep the result, which lasts as long as its sessions. A session ends, and frees its holds,
+    /// Call this once and keep the result. A session ends, and frees its holds,
     /// when the client closes or has been silent for `ClientConfiguration.sessionTimeout`, measured on one member's
     /// monotonic clock. A client that is out of touch gives up its holds after four fifths of that time on its own
-    /// clock; the last fifth allows for a difference in clock rates. Calls then throw `sessionExpired`; call this
-    /// method again.
+    /// clock; the last fifth allows for a difference in clock rates. Its waits and
+    /// campaigns then continue in a new session, as those of a member do that joins again.
     ///
     /// - Parameter policy: Which member is called. It must keep calls in order, which `random` and `roundRobin` do not.
     /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything, or `invalidConfiguration` for such a policy or

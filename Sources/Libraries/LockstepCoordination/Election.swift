@@ -26,7 +26,7 @@ public struct Election: Sendable {
     ///   - candidate: The name under which other processes see this leader; by default, the name of the node or the client.
     ///   - body: Receives the term, which fences off former leaders.
     /// - Throws: Any other error of the closure; `CancellationError`; or `LockstepError` when the node is out of the cluster for good,
-    ///   or the client's session has ended.
+    ///   or the client is closed.
     public nonisolated(nonsending) func lead<Value>(
         as candidate: String? = nil, _ body: nonisolated(nonsending) (FencingToken) async throws -> Value
     ) async throws -> Value {

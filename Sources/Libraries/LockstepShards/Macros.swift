@@ -30,6 +30,17 @@
 public macro Replicated<Key>(key: Key.Type, level: Int = 1) =
     #externalMacro(module: "LockstepMacros", type: "ReplicatedMacro")
 
+/// Marks an update that creates an actor by key. The actor's other methods then throw `noSuchActor` for a key that was not created.
+///
+/// ```swift
+/// @Creates distributed func begin(players: [String]) { self.players = players }
+/// ```
+///
+/// The actor exists from the return of a marked update until ``KeyedActor/delete()``. A marked update also runs for an actor that exists.
+/// The further keys that a method names in ``Keyed(by:)`` must exist too, unless that method is marked.
+@attached(peer)
+public macro Creates() = #externalMacro(module: "LockstepMacros", type: "CreatesMacro")
+
 /// Marks a method of a replicated actor that runs in the shard of its keys. An actor with such a method can be hosted in shards.
 ///
 /// ```swift

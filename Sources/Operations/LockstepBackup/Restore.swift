@@ -8,6 +8,8 @@ package struct Restore {
     /// The history that each group gets.
     package private(set) var histories: [String: GroupHistory] = [:]
 
+    /// True if the program was upgraded after the restored moment.
+    package private(set) var needsFormerRelease = false
     private let backup: Backup
     private let nodes: [String]
 
@@ -26,7 +28,7 @@ package struct Restore {
             if let time, whole.end.index > 0 {
                 try reader.rewind(to: time.nanoseconds)
                 if try reader.isCreated(after: time.nanoseconds) { continue }
-                try reader.rewindRelease(to: time.nanoseconds)
+                if try reader.rewindRelease(to: time.nanoseconds) { needsFormerRelease = true }
             }
             var history = reader.history
             history.restore(
@@ -37,12 +39,10 @@ package struct Restore {
         }
     }
 
-    /// True if only the release of the restored moment can start the nodes.
-    package var needsFormerRelease: Bool { histories.values.contains { $0.stored.awaitsOwnRelease == true } }
-
     /// Lets a later release run the restored entries.
     package mutating func allowAnyRelease() {
-        for group in histories.keys { histories[group]?.stored.awaitsOwnRelease = nil }
+        for group in histories.keys { histories[group]?.stored.allowAnyRelease() }
+        needsFormerRelease = false
     }
 
     /// The groups whose last signature was after the moment of the restore.

@@ -1,5 +1,5 @@
 import Glibc
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// A replicated file system. Every member has all files on its disk.
 ///
@@ -215,6 +215,6 @@ extension Client {
     ///
     /// - Throws: `groupNotHosted` if no member hosts the files in time.
     public func files(_ name: String = Files.defaultName) async throws -> Files {
-        Files(try await group(FileTree.self, GroupID(name)))
+        Files(try await session(with: FileTree.self, GroupID(name)))
     }
 }

@@ -112,7 +112,7 @@ struct HistoryTests {
         #expect(origins.allSatisfy { calls.lastPlace(of: $0) == $0.id.place })
     }
 
-    @Test("A session outlives a restart, and a restore ends it with its watch and its holdings")
+    @Test("A session outlives a restart, and a restore ends it with its holdings, after which the handle continues")
     func sessionsAfterRestore() async throws {
         try await DurableCluster.with { cluster in
             _ = try await hostSeats(on: cluster.start("a"))
@@ -127,10 +127,9 @@ struct HistoryTests {
             try cluster.backUp("a")
             try await cluster.restore("a")
             let restored = try await hostSeats(on: cluster.start("a"))
-            #expect(await code { _ = try await changes.first(1) } == .sessionExpired)
-            #expect(await code { _ = try await seats.take(3) } == .sessionExpired)
+            guard case .lagged? = try await changes.first(1).first else { throw CancellationError() }
             try await restored.group.wait { $0.taken() == 0 }
-            #expect(try await client.group(Seats.self, "seats").take(1))
+            #expect(try await seats.take(1))
             await client.close()
         }
     }
@@ -176,7 +175,7 @@ struct HistoryTests {
                 try await Task.sleep(for: .milliseconds(10))
             }
             try await nodes[0].lifecycle.incarnation.acceptLoss(in: "seats")
-            #expect(await code { _ = try await changes.first(1) } == .sessionExpired)
+            guard case .lagged? = try await changes.first(1).first else { throw CancellationError() }
             try await survivor.group.wait { $0.taken() == 0 }
             await client.close()
         }

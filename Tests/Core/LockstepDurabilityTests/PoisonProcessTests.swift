@@ -57,7 +57,7 @@ private distributed actor Watcher: ViewAware {
 
 @Suite("Updates that crash the members of a durable group", .onOwnThreads, .timeLimit(.minutes(2)))
 struct PoisonProcessTests {
-    @Test("An update that crashed all members blocks the restart until one directory skips it for all")
+    @Test("An update that has crashed all members is skipped at their restart, without an operator")
     func skipReachesAll() async throws {
         try await DurableCluster.with { cluster in
             await withDiscardingTaskGroup { tasks in
@@ -67,15 +67,9 @@ struct PoisonProcessTests {
                     }
                 }
             }
-            for node in try await cluster.start("abc", configure: { $0.diskTimeout = .milliseconds(50) }) {
-                let error = await #expect(throws: LockstepError.self) { try await node.hostBrittle() }
-                #expect(error?.code == .poisoned)
-                #expect(error?.message.contains("\"add(fails:)\", version 2 of \"brittle\"") == true)
-            }
-            await cluster.crash()
-            try cluster.skip(2, at: "b")
             var groups = try await cluster.startBrittle(on: "bac")
             try await groups[0].add(fails: false)
+            try await cluster.lines.wait(for: "a call has crashed the members", "add(fails:)")
             groups += try await cluster.startBrittle(on: "d")
             for group in groups { #expect(try await group.all() == [1, 3]) }
             await cluster.crash()
@@ -83,35 +77,40 @@ struct PoisonProcessTests {
         }
     }
 
-    @Test(
-        "A crash note keeps the same build from hosting the group until the note is deleted",
-        arguments: [Fault.trap, .abort, .recursion])
+    @Test("Each kind of crash costs its call", arguments: [Fault.trap, .abort, .recursion])
     fileprivate func sameBuild(fault: Fault) async throws {
         try await DurableCluster.with { cluster in
             await cluster.runChild(Child(fault: fault))
-            let node = try await cluster.start("a")[0]
-            let error = try await #require(throws: LockstepError.self) { try await node.hostBrittle() }
-            let note = try #require(error.message.split(separator: "\"").last { $0.contains("/crash-") })
-            try FileManager.default.removeItem(atPath: String(note))
-            #expect(try await node.hostBrittle().all() == [1, 2])
-        }
-    }
-
-    @Test("Another build runs the update that crashed the former one")
-    func otherBuild() async throws {
-        try await DurableCluster.with { cluster in
-            await cluster.runChild(Child())
-            let brittle = try await cluster.start("a")[0].hostBrittle(build: 1)
-            #expect(try await brittle.all() == [1, 2])
+            let brittle = try await cluster.startBrittle(on: "a")[0]
+            #expect(try await brittle.all() == [1])
             #expect(try !cluster.files(of: "a").keys.contains { $0.lastPathComponent.hasPrefix("crash-") })
         }
     }
 
-    @Test("A kill in the middle of an update does not stop the next start")
+    @Test("The other calls of a batch run, although one call of the batch has crashed the member")
+    func batch() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(work: .batch))
+            let brittle = try await cluster.startBrittle(on: "a")[0]
+            #expect(try await brittle.all() == [1, 1])
+        }
+    }
+
+    @Test("A call that has crashed the member twice is refused, and other calls run")
+    func repeated() async throws {
+        try await DurableCluster.with { cluster in
+            for _ in 0..<2 { await cluster.runChild(Child()) }
+            let brittle = try await cluster.startBrittle(on: "a")[0]
+            #expect(await code { try await brittle.add(fails: true) } == .replicaCrashed)
+            try await brittle.add(fails: false)
+            #expect(try await brittle.all() == [1, 3, 6])
+        }
+    }
+
+    @Test("A kill in the middle of an update skips nothing")
     func killed() async throws {
         try await DurableCluster.with { cluster in
             await cluster.runChild(Child(fault: .kill))
-            #expect(await code { try cluster.skip(2, at: "a") } == .invalidConfiguration)
             let brittle = try await cluster.startBrittle(on: "a")[0]
             #expect(try await brittle.all() == [1, 2])
         }
@@ -126,7 +125,7 @@ struct PoisonProcessTests {
             #expect(try await others[0].all() == [])
             await cluster.runChild(Child(expecting: 2))
             #expect(try await others[0].all() == [1, 2])
-            if skips { try cluster.skip(2, at: "a") }
+            if skips { try Poison.skip(version: 2, of: "brittle", on: LocalDisk(cluster.directory(of: "a"))) }
             #expect(try await cluster.startBrittle(on: "a")[0].all() == [1, 2])
         }
     }
@@ -135,7 +134,6 @@ struct PoisonProcessTests {
     func timer() async throws {
         try await DurableCluster.with { cluster in
             await cluster.runChild(Child(work: .timer))
-            try cluster.skip(2, at: "a")
             let brittle = try await cluster.startBrittle(on: "a")[0]
             try await brittle.add(fails: false)
             #expect(try await brittle.group.status().timers == 0)
@@ -143,25 +141,21 @@ struct PoisonProcessTests {
         }
     }
 
-    @Test("A crash in viewChanged can be skipped")
+    @Test("A crash in viewChanged is skipped")
     func viewChanged() async throws {
         try await DurableCluster.with { cluster in
             #expect(try await cluster.start("a")[0].hostWatcher().missed() == 0)
             await cluster.crash()
-            let version = try cluster.history(of: "brittle", at: "a").end.version + 1
             await cluster.runChild(Child(work: .watch))
-            let error = await #expect(throws: LockstepError.self) { try await cluster.start("a")[0].hostWatcher() }
-            #expect(error?.message.contains("\"viewChanged(_:)\", version \(version) ") == true)
-            await cluster.crash()
-            try cluster.skip(version, at: "a")
             #expect(try await cluster.start("a")[0].hostWatcher().missed() == 1)
+            try await cluster.lines.wait(for: "has crashed in an update", "viewChanged(_:)")
         }
     }
 }
 
 /// A member in another process, which its fault ends.
 private struct Child: Codable {
-    enum Work: Codable { case call, timer, watch, wait }
+    enum Work: Codable { case call, batch, timer, watch, wait }
 
     var node = "a"
     var expecting = 1
@@ -177,6 +171,10 @@ private func live(as child: Child, in cluster: String) async throws {
     case .call:
         let brittle = try await node.hostBrittle()
         for fails in [false, true] { try await brittle.add(fails: fails) }
+    case .batch:
+        try await node.hostBrittle().batch { batch in
+            for fails in [false, true, false] { _ = try batch.add(fails: fails) }
+        }
     case .timer: try await node.hostBrittle().failLater()
     case .watch: _ = try await node.hostWatcher()
     case .wait: _ = try await node.hostBrittle()
@@ -186,10 +184,8 @@ private func live(as child: Child, in cluster: String) async throws {
 }
 
 extension Node {
-    fileprivate func hostBrittle(build: UInt64? = nil) async throws -> Brittle.Handle {
-        var options = DurableCluster.options
-        options.build = build
-        return try await host("brittle", options: options) { Brittle(actorSystem: $0) }
+    fileprivate func hostBrittle() async throws -> Brittle.Handle {
+        try await host("brittle", options: DurableCluster.options) { Brittle(actorSystem: $0) }
     }
 
     fileprivate func hostWatcher() async throws -> Watcher.Handle {
@@ -210,9 +206,5 @@ extension DurableCluster {
         var handles: [Brittle.Handle] = []
         for node in try await start(names) { handles.append(try await node.hostBrittle()) }
         return handles
-    }
-
-    fileprivate func skip(_ version: UInt64, at node: String) throws {
-        try Poison.skip(version: version, of: "brittle", on: LocalDisk(directory(of: node)), isForced: false)
     }
 }

@@ -199,7 +199,9 @@ struct RecoveryTests {
     func replayedTimer() throws {
         var timers = Timers()
         let then = Timestamp(nanoseconds: 0)
-        timers.set(.init(due: then + .seconds(3600), call: []), at: .init(version: 1, index: 0), present: then)
+        timers.set(
+            .init(EncodedCall(method: 0, arguments: []), due: then + .seconds(3600)), at: .init(version: 1, index: 0),
+            present: then)
         timers.plan(from: then + .seconds(3600))
         let due = timers.nextDue()
         #expect(try #require(due) <= now())

@@ -20,7 +20,7 @@ struct SkipTests {
     }
 
     private func skip(_ version: UInt64, in directory: String) throws {
-        try Poison.skip(version: version, of: "diary", on: LocalDisk(directory), isForced: true)
+        try Poison.skip(version: version, of: "diary", on: LocalDisk(directory))
     }
 
     @Test("Skipping a version that is in a snapshot or missing from the log is refused")
@@ -50,6 +50,33 @@ struct SkipTests {
         }
     }
 
+    private func offer(_ obstacle: LogOffer.Obstacle?, _ skips: LogSkips = LogSkips()) -> LogOffer {
+        var end = LogPosition()
+        end.term = 1
+        end.index = 1000
+        return LogOffer(vote: Vote(), end: end, isDamaged: false, acceptsLoss: false, skips: skips, obstacle: obstacle)
+    }
+
+    @Test("A call is skipped only when it has crashed every member with the longest log")
+    func needsAllCrashes() {
+        let early = LogEntryID(term: 1, index: 5, call: 1)
+        let late = LogEntryID(term: 1, index: 5, call: 3)
+        let untried = LogChoice(among: [1: offer(.crash(early)), 2: offer(nil)])
+        #expect(untried.skipped.isEmpty && Array(untried.loadable.keys) == [2])
+        let crashed = LogChoice(among: [1: offer(.crash(early)), 2: offer(.crash(late))])
+        #expect(crashed.skipped == [late] && Array(crashed.loadable.keys) == [2])
+        #expect(LogChoice(among: [1: offer(.otherRelease)]).problem?.contains("Start that release") == true)
+    }
+
+    @Test("At the limit, a skip replaces the oldest skip, and snapshots from before still agree")
+    func replacesOldest() {
+        let full = Set((1...LogSkips.countMax).map { LogEntryID(term: 1, index: UInt64($0), call: 1) })
+        let skips = LogSkips(full, term: 1, snapshot: 500)
+        let crash = LogEntryID(term: 1, index: 600, call: 1)
+        let choice = LogChoice(among: [1: offer(.crash(crash), skips)])
+        #expect(choice.skipped.count == full.count && choice.skipped.contains(crash) && choice.problem == nil)
+    }
+
     @Test("A request to skip an update lapses when the group recovers without the directory that has it")
     func lapses() {
         func offer(endingIn term: UInt64, _ skips: LogSkips = LogSkips()) -> LogOffer {
@@ -59,7 +86,7 @@ struct SkipTests {
             return LogOffer(vote: Vote(), end: end, isDamaged: false, acceptsLoss: false, skips: skips)
         }
         let asking = offer(endingIn: 1, LogSkips([LogEntryID(term: 1, index: 5)], term: 2))
-        #expect(DurableEntry.chooseSkipped(among: [asking, offer(endingIn: 2)]) == asking.skips.entries)
-        #expect(DurableEntry.chooseSkipped(among: [asking, offer(endingIn: 3)]).isEmpty)
+        #expect(LogChoice(among: [1: asking, 2: offer(endingIn: 2)]).skipped == asking.skips.entries)
+        #expect(LogChoice(among: [1: asking, 2: offer(endingIn: 3)]).skipped.isEmpty)
     }
 }

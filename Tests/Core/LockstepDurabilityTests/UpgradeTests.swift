@@ -39,6 +39,17 @@ private enum Second {
     }
 }
 
+/// Counts each dozen twice, and has the same schema.
+private enum Generous {
+    @Replicated
+    distributed actor Shop {
+        private var dozens = 0
+
+        distributed func receive(_ order: Order) { dozens += 2 * order.dozens }
+        @Query distributed func stock() -> Int { dozens * 12 }
+    }
+}
+
 /// Lacks the update.
 private enum Removed {
     @Replicated
@@ -94,19 +105,19 @@ private enum Strict {
 
 @Suite("A durable group that another release has written", .timeLimit(.minutes(2)))
 struct UpgradeTests {
-    /// Runs a test on an ended node with one dozen in its snapshot, and two more in its log.
-    private func withFirstRelease(_ body: (DurableCluster) async throws -> Void) async throws {
+    /// Runs a test on an ended node that has three dozens. After a crash, two of them are only in its log.
+    private func withFirstRelease(crashes: Bool = false, _ body: (DurableCluster) async throws -> Void) async throws {
         try await DurableCluster.with { cluster in
             let shop = try await cluster.startFirst()
             try await shop.receive(Order(dozens: 1))
             try await shop.group.takeSnapshot()
             try await shop.receive(Order(dozens: 2))
-            await cluster.crash()
+            if crashes { await cluster.crash() } else { await cluster.stop() }
             try await body(cluster)
         }
     }
 
-    @Test("A newer release migrates the snapshot, replays the log, and then locks the older release out")
+    @Test("A newer release migrates the snapshot, and then locks the older release out")
     func newer() async throws {
         try await withFirstRelease { cluster in
             for stock in [36, 30] {
@@ -125,49 +136,107 @@ struct UpgradeTests {
             try await cluster.expectRefusal("it is Diary") { Diary(actorSystem: $0) }
             try await cluster.expectRefusal("receive(_:) argument 1") { Retyped.Shop(actorSystem: $0) }
             try await cluster.expectRefusal("The migration") { Unmigrated.Shop(actorSystem: $0) }
-            try await cluster.expectRefusal("cannot decode the arguments") { Strict.Shop(actorSystem: $0) }
             #expect(try await cluster.startFirst().stock() == 36)
         }
     }
 
-    @Test("A method can be removed once a snapshot covers all its calls")
-    func removed() async throws {
+    @Test(
+        "After a stop, a release keeps the acknowledged results, also if it has changed or removed a method, and so does a rollback"
+    )
+    func stopOfAll() async throws {
         try await withFirstRelease { cluster in
-            try await cluster.expectRefusal("lacks the method \"receive(_:)\", which version 2") {
-                Removed.Shop(actorSystem: $0)
-            }
-            try await cluster.startFirst().group.takeSnapshot()
-            await cluster.crash()
-            let shop = try await cluster.startShop { Removed.Shop(actorSystem: $0) }
-            #expect(try await shop.stock() == 36)
+            let generous = try await cluster.startShop { Generous.Shop(actorSystem: $0) }
+            #expect(try await generous.stock() == 36)
+            try await generous.receive(Order(dozens: 1))
+            await cluster.stop()
+            #expect(try await cluster.startFirst().stock() == 60)
+            await cluster.stop()
+            #expect(try await cluster.startShop { Removed.Shop(actorSystem: $0) }.stock() == 60)
         }
     }
 
-    @Test("A member does not catch up on updates that its release cannot run")
-    func catchingUp() async throws {
-        try await withFirstRelease { cluster in
-            let shop = try await cluster.startFirst()
-            #expect(try await shop.stock() == 36)
-            let error = await #expect(throws: LockstepError.self) {
-                try await cluster.startShop(on: "b") { Strict.Shop(actorSystem: $0) }.stock()
+    @Test("After a crash, another release is refused until the previous release has stopped in good order")
+    func crashOfAll() async throws {
+        try await withFirstRelease(crashes: true) { cluster in
+            try await cluster.expectRefusal("Start that release", .incompatible) { Generous.Shop(actorSystem: $0) }
+            #expect(try await cluster.startFirst().stock() == 36)
+            await cluster.stop()
+            #expect(try await cluster.startShop { Generous.Shop(actorSystem: $0) }.stock() == 36)
+        }
+    }
+
+    @Test("With an operator's permission another release runs the log, if it can run each update")
+    func permission() async throws {
+        try await withFirstRelease(crashes: true) { cluster in
+            try LogStore.allowAnyRelease(on: LocalDisk(cluster.directory(of: "a")))
+            try await cluster.expectRefusal("cannot decode the arguments") { Strict.Shop(actorSystem: $0) }
+            try await cluster.expectRefusal("lacks the method \"receive(_:)\", which version 2") {
+                Removed.Shop(actorSystem: $0)
             }
-            #expect(error?.message.contains("cannot decode the arguments") == true)
+            #expect(try await cluster.startShop { Second.Shop(actorSystem: $0) }.stock() == 36)
+        }
+    }
+
+    @Test(
+        "A member of another release takes the result of earlier updates from a running member",
+        arguments: [false, true])
+    func catchingUp(hasOwnLog: Bool) async throws {
+        try await withFirstRelease(crashes: true) { cluster in
+            let shop = try await cluster.startFirst()
+            if hasOwnLog {
+                try await cluster.startShop(on: "b") { First.Shop(actorSystem: $0) }.receive(Order(dozens: 0))
+                try await cluster.startShop(on: "c") { First.Shop(actorSystem: $0) }.receive(Order(dozens: 0))
+            }
+            try await shop.receive(Order(dozens: 1))
+            await cluster.crash("b")
+            try await shop.receive(Order(dozens: 1))
+            #expect(try await cluster.startShop(on: "b") { Generous.Shop(actorSystem: $0) }.stock() == 60)
+            await cluster.crash("b")
+            #expect(try await cluster.startShop(on: "b") { Generous.Shop(actorSystem: $0) }.stock() == 60)
+        }
+    }
+
+    @Test("After a crash of all members, one member of the previous release gives the others their state")
+    func oneMemberOfPreviousRelease() async throws {
+        try await DurableCluster.with { cluster in
+            var nodes = try await cluster.start("abc")
+            var shops: [First.Shop.Handle] = []
+            for node in nodes { shops.append(try await node.hostShop { First.Shop(actorSystem: $0) }) }
+            try await shops[0].receive(Order(dozens: 3))
+            await cluster.crash()
+            nodes = try await cluster.start("abc")
+            _ = try await nodes[0].hostShop { First.Shop(actorSystem: $0) }
+            var upgraded: [Generous.Shop.Handle] = []
+            for node in nodes[1...] { upgraded.append(try await node.hostShop { Generous.Shop(actorSystem: $0) }) }
+            for shop in upgraded { #expect(try await shop.stock() == 36) }
+        }
+    }
+
+    @Test("A query of the past is refused if it would run the updates of another release")
+    func past() async throws {
+        try await DurableCluster.with { cluster in
+            let first = try await cluster.startFirst()
+            for _ in 0..<2 { try await first.receive(Order(dozens: 1)) }
+            await cluster.stop()
+            let shop = try await cluster.startShop { Generous.Shop(actorSystem: $0) }
+            try await shop.receive(Order(dozens: 1))
+            #expect(await code { _ = try await shop.at(version: 1).stock() } == .historyUnavailable)
+            #expect(try await shop.at(version: 2).stock() == 24)
+            #expect(try await shop.at(version: 3).stock() == 48)
         }
     }
 }
 
 extension UpgradeTests {
-    @Test(
-        "A history that is rewound to before an upgrade starts only with the former release", arguments: [false, true])
-    func rewindsTheRelease(endsWithSnapshot: Bool) async throws {
+    @Test("A history that is rewound to before an upgrade starts only with the previous release")
+    func rewindsTheRelease() async throws {
         try await DurableCluster.with { cluster in
             let first = try await cluster.startFirst()
             try await first.receive(Order(dozens: 1))
-            if endsWithSnapshot { try await first.group.takeSnapshot() }
-            await cluster.crash()
             let moment = Timestamp.present
+            try await first.receive(Order(dozens: 1))
+            await cluster.stop()
             let upgraded = try await cluster.startShop { Second.Shop(actorSystem: $0) }
-            try await upgraded.group.takeSnapshot()
             try await upgraded.ship(5)
             await cluster.crash()
             let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
@@ -183,10 +252,7 @@ extension UpgradeTests {
             #expect(error?.message.contains("--any-release") == true)
             await cluster.crash()
             #expect(try await cluster.startFirst().stock() == 12)
-            while try cluster.shopReader().history.stored.awaitsOwnRelease == true {
-                try await Task.sleep(for: .milliseconds(10))
-            }
-            await cluster.crash()
+            await cluster.stop()
             #expect(try cluster.shopReader().history.snapshots.last?.position.version == reader.history.end.version)
             try await cluster.startShop { Second.Shop(actorSystem: $0) }.ship(5)
         }
@@ -196,14 +262,26 @@ extension UpgradeTests {
     func keepsTheRelease() async throws {
         try await DurableCluster.with { cluster in
             try await cluster.startFirst().receive(Order(dozens: 1))
-            await cluster.crash()
-            _ = try await cluster.startShop { Second.Shop(actorSystem: $0) }
+            await cluster.stop()
+            _ = try await cluster.startShop { Second.Shop(actorSystem: $0) }.stock()
             await cluster.crash()
             var reader = try cluster.shopReader()
             let upgraded = reader.history.stored
             try reader.rewindRelease(to: Timestamp.present.nanoseconds)
             #expect(reader.history.stored == upgraded)
         }
+    }
+}
+
+extension Node {
+    /// Hosts the shop, as a build of its own for each actor.
+    fileprivate func hostShop<Shop: ReplicatedActor>(_ make: @escaping @Sendable (LockstepSystem) -> Shop) async throws
+        -> Shop.Handle where Shop.Effect == Never
+    {
+        var options = DurableCluster.options
+        options.build = BuildID.of(Shop.self)
+        options.snapshots.retention = .snapshots(8)
+        return try await host("shop", options: options, make)
     }
 }
 
@@ -216,22 +294,20 @@ extension DurableCluster {
         try await startShop { First.Shop(actorSystem: $0) }
     }
 
-    /// Starts a node, as a build of its own for each actor.
     fileprivate func startShop<Shop: ReplicatedActor>(
         on node: String = "a", _ make: @escaping @Sendable (LockstepSystem) -> Shop
     ) async throws -> Shop.Handle where Shop.Effect == Never {
-        var options = Self.options
-        options.build = BuildID.of(Shop.self)
-        return try await start(node)[0].host("shop", options: options, make)
+        try await start(node)[0].hostShop(make)
     }
 
     fileprivate func expectRefusal<Shop: ReplicatedActor>(
-        _ reason: String, _ make: @escaping @Sendable (LockstepSystem) -> Shop
+        _ reason: String, _ code: LockstepError.Code = .schemaMismatch,
+        _ make: @escaping @Sendable (LockstepSystem) -> Shop
     ) async throws where Shop.Effect == Never {
         let before = try files(of: "a")
         let error = try await #require(throws: LockstepError.self) { _ = try await startShop(make) }
         await crash()
-        #expect(error.code == .schemaMismatch && error.message.contains(reason))
+        #expect(error.code == code && error.message.contains(reason))
         #expect(try files(of: "a") == before)
     }
 }

@@ -108,6 +108,14 @@ final class DurableCluster: Sendable {
         await Node.crash(nodes)
     }
 
+    /// Lets some nodes, or all, leave in good order at once.
+    func stop(_ names: String? = nil) async {
+        let nodes = running.withLock { running in
+            (names?.map(String.init) ?? Array(running.keys)).compactMap { running.removeValue(forKey: $0) }
+        }
+        await leave(nodes)
+    }
+
     /// Returns the contents of a node's files.
     func files(of node: String) throws -> [URL: Data] {
         try FileManager.default.contentsOfDirectory(

@@ -111,7 +111,8 @@ struct CallerTests {
             try await own.shards.resize(to: 3)
             let late = try await cluster["a"].connectClient()
             for shard: GroupID in ["theater/0", "theater/2"] {
-                let handle = Theater.Handle(try await late.open(shard, Theater.schema, through: .first, as: session))
+                let handle = Theater.Handle(
+                    try await late.open(shard, Theater.schema, through: .first, renews: false, as: session))
                 let error = await #expect(throws: LockstepError.self) { try await handle.take([1]) }
                 #expect(error?.code == .sessionExpired)
             }

@@ -157,6 +157,6 @@ struct FailedStepTests {
         try await cluster.crash(["a"])
         try FileManager.default.removeItem(atPath: directory)
         try FileManager.default.moveItem(atPath: "\(directory)-crashed", toPath: directory)
-        try Poison.skip(version: version, of: group, on: LocalDisk(directory), isForced: true)
+        try Poison.skip(version: version, of: group, on: LocalDisk(directory))
     }
 }

@@ -74,16 +74,8 @@ distributed actor LateReceiver {
 
 /// An actor whose updates take steps of its shard's protocol that a test cannot cause at the right moment.
 @Replicated
-distributed actor Forwarder: ResultAware {
-    @PerShard private var results = 0
-
+distributed actor Forwarder {
     @Keyed(by: "key") distributed func send(_ key: Int) { call(Payer.self, "payees", key: key).receive() }
-
-    /// Ends an inquiry about the first pending call, without running the handler of that call.
-    distributed func failInquiry(code: String) throws {
-        guard let subject = lockstepShard.work.calls.pending.first?.value.postponement else { return }
-        try update(of: lockstepShard).endInquiry(about: subject, with: .failed(code: code, message: ""))
-    }
 
     /// Replaces an overdue timer by an earlier timer in a new shard, and returns whether that timer counts as overdue.
     distributed func replaceTimer(capacity: Int) throws -> Bool {
@@ -103,15 +95,24 @@ distributed actor Forwarder: ResultAware {
         return !shard.work.timers.mustWait(items[0], timers[0], isBorrowed: false)
     }
 
-    @Query distributed func resultCount() -> Int { results }
-
-    func effectSucceeded(_ result: EffectResult) { results += 1 }
-
     private func update(of shard: Shard) -> ShardUpdate {
         ShardUpdate(
             shard: shard, family: "forwarders", index: 0, system: actorSystem, runCall: { _ in .result([]) },
             runHandler: { _ in }, instance: self, visitMaps: { _ in })
     }
+}
+
+@Replicated
+distributed actor Foreman: ResultAware {
+    private var heard: [String] = []
+
+    distributed func send(to key: Int) { call(Payer.self, "payees", key: key).receive() }
+
+    @Query distributed func outcomes() -> [String] { heard }
+
+    func effectSucceeded(_ result: EffectResult) { heard.append("result") }
+
+    func effectFailed(_ failure: EffectFailure) { heard.append(String(failure.reason.prefix { $0 != ":" })) }
 }
 
 /// A value that counts how often it is decoded.
@@ -249,26 +250,22 @@ struct KeyedActorHazardTests {
         }
     }
 
-    @Test(
-        "A call gets its result after a skipped inquiry, and no second outcome after it was given up",
-        arguments: [("methodThrew", 1), ("outcomeUnknown", 0)])
-    func failedInquiry(code: String, results: Int) async throws {
+    @Test("An actor without a key hears once of a call that its receiver has lost")
+    func lostCallOfGroup() async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in
-            func hostForwarders() async throws -> Forwarder.Sharded {
-                try await cluster["a"].host("forwarders", shards: 1, options: durable) { Forwarder(actorSystem: $0) }
+            func hostForeman() async throws -> Foreman.Handle {
+                try await cluster["a"].host("foreman", options: durable) { Foreman(actorSystem: $0) }
             }
             _ = try await postponeCall(on: cluster, receiver: durable)
-            let former = try await hostForwarders()
-            try await former.send(2)
-            try await waitUntil { try await former.shards.shard(0).group.status().timers == 1 }
-            try await former.shards.shard(0).failInquiry(code: code)
-            try await cluster.restart()
-            let forwarders = try await hostForwarders()
-            _ = try await host("payers", on: cluster, isDurable: true)
-            let payees = try await host("payees", on: cluster, isDurable: true)
-            try await waitUntil { try await payees[2].counts()[0] == 2 }
-            try await waitUntil { try await payees.shards.shard(0).group.status().outbox == 0 }
-            #expect(try await forwarders.all.resultCount() == [results])
+            let foreman = try await hostForeman()
+            try await foreman.send(to: 2)
+            try await waitUntil { try await foreman.group.status().timers == 1 }
+            try await cluster.advanceClock(by: .seconds(60))
+            #expect(try await foreman.outcomes() == [])
+            try await cluster["a"].delete("payees/0")
+            try await cluster.advanceClock(by: .seconds(60))
+            try await waitUntil { try await foreman.outcomes() == ["outcomeUnknown"] }
+            #expect(try await foreman.group.status().timers == 0)
         }
     }
 

@@ -10,7 +10,7 @@ extension Client {
     ///
     /// The session lasts until ``close()``, until the group has not heard from the client for
     /// ``ClientConfiguration/sessionTimeout``, or until a new history of the group begins (``HistoryID``). In the last
-    /// two cases calls throw ``LockstepError/Code/sessionExpired``, and asking for the group again opens another session.
+    /// two cases the next call opens another session, and the actor then sees another ``UpdateContext/client``.
     ///
     /// - Parameters:
     ///   - type: The actor.
@@ -21,7 +21,15 @@ extension Client {
     public func group<Replica: ReplicatedActor>(
         _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
     ) async throws -> Replica.Handle {
-        Replica.Handle(try await open(group, Replica.cachedSchema, through: policy))
+        Replica.Handle(try await open(group, Replica.cachedSchema, through: policy, renews: true))
+    }
+
+    /// Returns a handle whose calls throw `sessionExpired` after its one session has ended, for a service that keeps state with that session.
+    @_spi(Services)
+    public func session<Replica: ReplicatedActor>(with type: Replica.Type, _ group: GroupID) async throws
+        -> Replica.Handle
+    {
+        Replica.Handle(try await open(group, Replica.cachedSchema, through: .first, renews: false))
     }
 
     /// Opens a session with a group whose actor this program knows only by its schema, as a binding for another language does.
@@ -35,14 +43,16 @@ extension Client {
     public func group(
         _ group: GroupID, schema: ActorSchema, through policy: MemberPolicy = .first
     ) async throws -> Group<DynamicActor> {
-        try await open(group, schema, through: policy)
+        try await open(group, schema, through: policy, renews: true)
     }
 
     package func open<Replica>(
-        _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy, as identity: SessionKey? = nil
+        _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy, renews: Bool,
+        as identity: SessionKey? = nil
     ) async throws -> Group<Replica> {
         try group.check()
-        let channel = ClientChannel(self, group, schema, policy, changes: ChangeFeed(kept: configuration.changesKept)) {
+        let channel = ClientChannel(self, group, schema, policy, changesKept: configuration.changesKept, renews: renews)
+        {
             [scope = core.referenceScope] bytes in
             let change: Replica.Change = try scope.value(in: bytes)
             return change

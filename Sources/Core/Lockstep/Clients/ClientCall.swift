@@ -118,6 +118,8 @@ package final class ClientSession: @unchecked Sendable {
     weak var watchLink: ClientLink?
     /// The send time of the client's last message that the group has received. Any task may read it.
     private let heardAt = Atomic<Int64>(0)
+    /// True once the session has ended with ``LockstepError/Code/sessionExpired``. Any task may read it.
+    let hasExpired = Atomic(false)
 
     init(_ group: GroupID, _ policy: MemberPolicy, schema: [UInt8], changes: ClientChanges) {
         self.group = group

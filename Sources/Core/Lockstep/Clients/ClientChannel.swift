@@ -1,4 +1,5 @@
 import DequeModule
+@_spi(Services) import LockstepEngine
 import Synchronization
 
 /// The channel through which any task of a client calls a group.
@@ -8,18 +9,34 @@ final class ClientChannel: ClientCalling {
 
     let core: ClientCore
     let group: GroupID
-    let session: ClientSession
     let schema: ActorSchema
     private let kinds: [UInt32: ActorSchema.Method.Kind]
     let actorSystem: LockstepSystem
     let referenceMethods = ReferenceMethods()
     /// The calls that were begun and not yet awaited.
     private let begun = Mutex<Deque<PendingReply>>([])
-    /// The number of the next update.
-    private let nextSequence = Mutex<UInt64>(0)
+    private let state: Mutex<State>
+    private let makeSession: @Sendable () -> ClientSession
+    /// True if a call opens another session after the present session has expired.
+    let renews: Bool
+
+    private struct State {
+        var session: ClientSession
+        /// The number of the session's next update.
+        var nextSequence: UInt64 = 0
+        /// The task that opens the next session.
+        var renewal: Task<Void, any Error>?
+        /// The code that runs under the session's holds.
+        var holder: WeakHolder?
+    }
+
+    private struct WeakHolder {
+        weak var value: (any Holder)?
+    }
 
     init(
-        _ client: Client, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changes: ChangeFeed,
+        _ client: Client, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changesKept: Int,
+        renews: Bool,
         decode: @escaping @Sendable ([UInt8]) throws -> any Sendable
     ) {
         core = client.core
@@ -28,8 +45,15 @@ final class ClientChannel: ClientCalling {
         self.schema = schema
         kinds = schema.methodsByNumber.mapValues(\.kind)
         let bytes = WireWriter.bytes(ofPlain: schema)
-        session = ClientSession(group, policy, schema: bytes, changes: ClientChanges(changes, decode: decode))
+        self.renews = renews
+        makeSession = {
+            ClientSession(
+                group, policy, schema: bytes, changes: ClientChanges(ChangeFeed(kept: changesKept), decode: decode))
+        }
+        state = Mutex(State(session: makeSession()))
     }
+
+    var session: ClientSession { state.withLock(\.session) }
 
     // Closes the session when the last handle is released.
     deinit { submit(.close, PendingReply(), deadline: core.configuration.callTimeout.deadline) }
@@ -47,8 +71,13 @@ final class ClientChannel: ClientCalling {
                 "The description of the actor takes \(session.schema.count) bytes; the limit for a client is \(ClientLimit.changeBytesMax). Split the actor."
             )
         }
+        try await open(session, as: identity)
+    }
+
+    private func open(_ session: ClientSession, as identity: SessionKey?) async throws {
         let reply = PendingReply(onCancel: .ends)
-        submit(.open(nonce: randomNumber(), identity: identity), reply)
+        let content = ClientCall.Content.open(nonce: randomNumber(), identity: identity)
+        core.orders.give(.submit(call(content, reply, in: session, deadline: nil)))
         _ = try await reply.value(as: ClientAnswer.self)
     }
 
@@ -60,23 +89,82 @@ final class ClientChannel: ClientCalling {
     }
 
     private func submit(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64? = nil) {
-        core.orders.give(.submit(call(content, reply, deadline: deadline)))
+        core.orders.give(.submit(call(content, reply, in: session, deadline: deadline)))
     }
 
-    private func call(_ content: ClientCall.Content, _ reply: PendingReply, deadline: Int64?) -> ClientCall {
+    private func call(_ content: ClientCall.Content, _ reply: PendingReply, in session: ClientSession, deadline: Int64?)
+        -> ClientCall
+    {
         ClientCall(content, reply, in: session, deadline: deadline ?? core.configuration.callTimeout.deadline)
     }
 
     func abandon() { core.orders.give(.abandon(session)) }
 
+    // MARK: - From one session to the next
+
+    func register(_ holder: any Holder) { state.withLock { $0.holder = WeakHolder(value: holder) } }
+
+    nonisolated(nonsending) func renewExpiredSession(within timeout: Int64) async throws {
+        let renewal = state.withLock { state -> Task<Void, any Error>? in
+            guard renews, state.session.hasExpired.load(ordering: .acquiring) else { return nil }
+            if state.renewal == nil { state.renewal = Task.detached { try await self.openNextSession() } }
+            return state.renewal
+        }
+        guard let renewal else { return }
+        // A caller that gives up stops waiting, and the other callers wait on.
+        let reply = PendingReply(onCancel: .ends)
+        Task { reply.succeed(await renewal.result) }
+        do {
+            let limit = timeout == .max ? callTimeout : .nanoseconds(timeout)
+            try await reply.value(as: Result<Void, any Error>.self, within: limit, or: "No member has answered.") {}
+                .get()
+        } catch let error as LockstepError where error.mayHaveRun || error.code == .timedOut {
+            throw LockstepError(
+                .notExecuted,
+                "The call was not sent, because the client's session with \"\(group)\" has ended, and no member has opened another session in time. Try again.",
+                cause: error)
+        }
+    }
+
+    private func openNextSession() async throws {
+        defer { state.withLock { $0.renewal = nil } }
+        // The holds of the previous session would look confirmed again.
+        state.withLock(\.holder)?.value?.cancelAll()
+        let next = makeSession()
+        try await open(next, as: nil)
+        state.withLock { state in
+            state.session = next
+            state.nextSequence = 0
+        }
+    }
+
+    /// Runs a call. If it does not run because its session has expired, it runs in the next session, with the rest of its time.
+    private nonisolated(nonsending) func inSession<Value>(
+        within timeout: Int64, _ call: nonisolated(nonsending) (_ timeout: Int64) async throws -> Value
+    ) async throws -> Value {
+        let deadline = Self.deadline(timeout)
+        var rest: Int64 { deadline.map { max(0, $0 - now()) } ?? .max }
+        let session = session
+        do {
+            return try await call(timeout)
+        } catch let error as LockstepError where error.code == .sessionExpired && renews {
+            // Otherwise the method itself has thrown the error.
+            guard session.hasExpired.load(ordering: .acquiring) else { throw error }
+            try await renewExpiredSession(within: rest)
+            return try await call(rest)
+        }
+    }
+
     // MARK: - Calls
 
-    func send(
+    nonisolated(nonsending) func run(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
-    ) throws -> ClientUpdate {
-        let (call, update) = try submitUpdate(method, within: timeout, arguments)
-        core.orders.receiveAnswer(to: call)
-        return update
+    ) async throws -> [UInt8] {
+        try await inSession(within: timeout) { timeout in
+            let (call, update) = try submitUpdate(method, within: timeout, arguments)
+            core.orders.receiveAnswer(to: call)
+            return try await update.result()
+        }
     }
 
     private func submitUpdate(
@@ -85,13 +173,14 @@ final class ClientChannel: ClientCalling {
         try Task.checkCancellation()
         let arguments = try encode(arguments)
         // Under the lock, so that the loop gets updates in the order of their numbers.
-        return nextSequence.withLock { next in
-            defer { next += 1 }
+        return state.withLock { state in
+            let next = state.nextSequence
+            state.nextSequence += 1
             let call = call(
-                .update(sequence: next, method: method, arguments: arguments), PendingReply(),
+                .update(sequence: next, method: method, arguments: arguments), PendingReply(), in: state.session,
                 deadline: Self.deadline(timeout))
             core.orders.send(call)
-            let id = session.key.map { CallID(.client($0, sequence: next)) }
+            let id = state.session.key.map { CallID(.client($0, sequence: next)) }
             return (call, ClientUpdate(reply: call.reply, id: id, scope: referenceScope))
         }
     }
@@ -101,9 +190,11 @@ final class ClientChannel: ClientCalling {
     }
 
     func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome {
-        let reply = PendingReply(onCancel: .ends)
-        submit(.outcome(of: call), reply, deadline: Self.deadline(timeout))
-        return try WireReader.value(in: try await reply.value(as: ClientAnswer.self).outcome.value)
+        try await inSession(within: timeout) { timeout in
+            let reply = PendingReply(onCancel: .ends)
+            submit(.outcome(of: call), reply, deadline: Self.deadline(timeout))
+            return try WireReader.value(in: try await reply.value(as: ClientAnswer.self).outcome.value)
+        }
     }
 
     nonisolated(nonsending) func begin(
@@ -116,6 +207,7 @@ final class ClientChannel: ClientCalling {
         // In a task of its own, so that cancelling this one does not end that call.
         // The caller of that update gets its error.
         if let first { await Task { _ = try? await first.value(as: ClientAnswer.self) }.value }
+        try await renewExpiredSession(within: timeout)
         let update = try submitUpdate(method, within: timeout, arguments).update
         begun.withLock { $0.append(update.reply) }
         return update
@@ -126,23 +218,28 @@ final class ClientChannel: ClientCalling {
         _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8] {
         let target = member.map { ClientQuestion.Target.one($0.incarnation) } ?? .any
-        let reply = try begin(target, method, consistency, within: timeout, arguments)
-        let outcome = try await reply.value(as: ClientAnswer.self).outcome
+        let outcome = try await inSession(within: timeout) {
+            try await begin(target, method, consistency, within: $0, arguments).value(as: ClientAnswer.self).outcome
+        }
         return try referenceScope.run { try outcome.value }
     }
 
     nonisolated(nonsending) func ask(
         _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [UInt8] {
-        let reply = try begin(.any, method, .linearizable, at: point, within: timeout, arguments)
-        let outcome = try await reply.value(as: ClientAnswer.self).outcome
+        let outcome = try await inSession(within: timeout) {
+            try await begin(.any, method, .linearizable, at: point, within: $0, arguments).value(as: ClientAnswer.self)
+                .outcome
+        }
         return try referenceScope.run { try outcome.value }
     }
 
     nonisolated(nonsending) func askAll(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [MemberAnswer] {
-        try await begin(.all, method, .linearizable, within: timeout, arguments).value()
+        try await inSession(within: timeout) {
+            try await begin(.all, method, .linearizable, within: $0, arguments).value()
+        }
     }
 
     private func begin(
@@ -161,7 +258,7 @@ final class ClientChannel: ClientCalling {
             target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, point: point, method: method,
             arguments: try encode(arguments))
         let reply = PendingReply(onCancel: isQuery ? .ends : .leavesUnknown)
-        let call = call(.ask(question), reply, deadline: Self.deadline(timeout))
+        let call = call(.ask(question), reply, in: session, deadline: Self.deadline(timeout))
         core.orders.send(call)
         core.orders.receiveAnswer(to: call)
         return reply
@@ -178,14 +275,19 @@ final class ClientChannel: ClientCalling {
     // MARK: - Changes
 
     func watch(after cursor: ChangeCursor?) -> ChangeFeed {
-        if session.changes.begin(after: cursor) { submit(.watch, PendingReply(), deadline: .max) }
+        let session = session
+        if session.changes.begin(after: cursor) {
+            core.orders.give(.submit(call(.watch, PendingReply(), in: session, deadline: .max)))
+        }
         return session.changes.feed
     }
 
     func presentCursor() async throws -> ChangeCursor {
-        let reply = PendingReply(onCancel: .ends)
-        submit(.keep, reply)
-        let answer = try await reply.value(as: ClientAnswer.self)
+        let answer = try await inSession(within: .max) { _ in
+            let reply = PendingReply(onCancel: .ends)
+            submit(.keep, reply)
+            return try await reply.value(as: ClientAnswer.self)
+        }
         return .end(of: answer.version, in: answer.history)
     }
 }

@@ -22,7 +22,7 @@ public struct ClientConfiguration: Sendable, Hashable {
     /// The time limit of a call, including all attempts.
     public var callTimeout: Duration = .seconds(30)
     /// The time for which the groups keep the session of a silent client: from a tenth of a second to a day. After
-    /// that, calls fail with ``LockstepError/Code/sessionExpired``.
+    /// that, the session ends, and the next call opens another session.
     public var sessionTimeout: Duration = .seconds(30)
     /// The time that a member may stay silent after a request before the client switches to another: at least 20
     /// milliseconds. Without requests, detection takes up to twice as long. The death of a process on this host is

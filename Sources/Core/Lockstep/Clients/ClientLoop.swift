@@ -636,13 +636,14 @@ package final class ClientLoop: SocketLoop {
         LockstepError(
             .sessionExpired,
             """
-            The group "\(group)" was out of reach for so long that the client has ended its session. Ask the client for the group \
-            again to open another one.
+            The group "\(group)" was out of reach for so long that the client has ended its session. The next call opens \
+            another session.
             """)
     }
 
     private func end(_ session: ClientSession, _ error: LockstepError) {
         session.failure = session.failure ?? error
+        session.hasExpired.store(session.failure?.code == .sessionExpired, ordering: .releasing)
         session.changes.feed.end(because: error)
         sessions.removeAll { $0 === session }
         unwatch(session)

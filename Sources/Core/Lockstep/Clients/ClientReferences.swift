@@ -46,7 +46,7 @@ final class ClientReferences: ReferenceDirectory {
         _ route: any ReferenceRoute, to group: GroupID, as type: any Sendable.Type, after error: LockstepError
     ) async -> Bool {
         switch error.code {
-        case .sessionExpired, .groupDeleted: break
+        case .groupDeleted: break
         case .schemaMismatch where !(type is any ReplicatedActor.Type):
             // The members may have a new release. If they do not answer, the caller gets the mismatch.
             guard let hosted = try? await hostedActor(group), hosted.schema != route.schema else { return false }
@@ -100,7 +100,7 @@ final class ClientReferences: ReferenceDirectory {
 
     private func channel(to group: GroupID, _ schema: ActorSchema) -> ClientChannel {
         // References read no changes.
-        ClientChannel(client, group, schema, .first, changes: ChangeFeed(kept: 1)) { $0 }
+        ClientChannel(client, group, schema, .first, changesKept: 1, renews: true) { $0 }
     }
 }
 
@@ -122,6 +122,6 @@ extension ClientChannel: ReferenceRoute {
         if call.method.isQuery {
             return try await ask(nil, call.number, .linearizable, within: .max) { try call.encode(into: &$0) }
         }
-        return try await send(call.number, within: .max) { try call.encode(into: &$0) }.result()
+        return try await run(call.number, within: .max) { try call.encode(into: &$0) }
     }
 }

@@ -16,8 +16,12 @@ public struct GroupOptions: Sendable, Hashable {
     /// The response to replicas that provably differ. A group only reports them while any member that hosts it asks for that.
     public var onDivergence = DivergenceResponse.repair
     /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
-    /// member runs the effects, as the sender of the lowest rank.
+    /// member runs the effects.
     public var effectAttemptsMax: Int?
+    /// The number of external effects of one case that a group or a shard attempts at once, from 1 to 4,096. As many retries may run beside them.
+    ///
+    /// With a receiver that takes 200 milliseconds, each unit gives five effects a second. The default keeps a burst from flooding a receiver.
+    public var effectConcurrency = 16
 
     /// The thread that runs this node's replica. A raw group's receiver always runs ``Execution/inline``, and a durable actor
     /// with a `StoredMap` always has a dedicated thread.
@@ -44,7 +48,7 @@ public struct GroupOptions: Sendable, Hashable {
     public var changesKept = 1024
 
     /// The updates that this node accepts even at ``NodeConfiguration/memoryLimitBytes``, or while a disk is nearly full,
-    /// because they remove state. The names have no argument labels: `["remove", "clear"]`.
+    /// because they remove state. The timers of other methods wait meanwhile. The names have no argument labels: `["remove", "clear"]`.
     public var allowedAtMemoryLimit: Set<String> = []
 
     /// The choice of whether the group's state outlives its processes; the same at all members.
@@ -147,6 +151,10 @@ public struct GroupOptions: Sendable, Hashable {
             throw LockstepError(
                 .invalidConfiguration, "`changesKept` is \(changesKept); it must be 1 to \(1 << 24)."
             )
+        }
+        guard (1...4096).contains(effectConcurrency) else {
+            throw LockstepError(
+                .invalidConfiguration, "`effectConcurrency` is \(effectConcurrency); it must be 1 to 4096.")
         }
         if let effectAttemptsMax, effectAttemptsMax <= 0 {
             throw LockstepError(

@@ -111,8 +111,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let methodUnavailable = Code("methodUnavailable")
         /// The call may have been executed, or may be later: it was sent and its result did not come back.
         public static let outcomeUnknown = Code("outcomeUnknown")
-        /// The call was not executed, on any replica: one replica's process ended while it ran the call ahead of the
-        /// others (``GroupOptions/usesCanary``). Calling again may end another process.
+        /// The call has no effect on any replica, because it has ended the processes of a durable group, or of a canary
+        /// (``GroupOptions/usesCanary``). Calling again may end them again.
         public static let replicaCrashed = Code("replicaCrashed")
         /// The session of a client with the group has ended: the group did not hear from the client for too long. The
         /// call was not executed.
@@ -136,8 +136,9 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let storageFailed = Code("storageFailed")
         /// A query asks for a version or a time that the log no longer has, or that is still to come.
         public static let historyUnavailable = Code("historyUnavailable")
-        /// An update in the log of a durable group has crashed this node, and would run again. The group is not hosted.
-        public static let poisoned = Code("poisoned")
+        /// The actor of a key has not been created, or was deleted, and its type has a method that is marked `@Creates`. The call was
+        /// not executed.
+        public static let noSuchActor = Code("noSuchActor")
         /// This node has left its cluster. The call was not executed.
         public static let notMember = Code("notMember")
         /// A peer's memory holds data that no correct peer writes. The group has stopped on this node.
@@ -146,7 +147,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let countersExhausted = Code("countersExhausted")
         /// The group has no room for the timers, calls or effects of an update.
         public static let outboxFull = Code("outboxFull")
-        /// A method of a sharded actor has used a key that it had not named. That access did nothing.
+        /// A method of a sharded actor has used a key that it had not named. An update is rolled back.
         public static let keyNotNamed = Code("keyNotNamed")
         /// The shards of an actor disagree about their slots, for example after a restore from backups of different times.
         public static let shardsInconsistent = Code("shardsInconsistent")

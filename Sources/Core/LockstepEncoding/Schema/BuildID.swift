@@ -2,6 +2,9 @@ import CLockstep
 
 /// The identity of an actor's code. Replicas with equal identities decode arguments alike.
 package enum BuildID {
+    /// Returns true if two builds may treat an update differently. The ID 0 stands for any build.
+    package static func differ(_ one: UInt64, _ other: UInt64) -> Bool { one != other && one != 0 && other != 0 }
+
     /// A program without a build ID differs from all others.
     private static let ofProgram = lockstep_build_id() == 0 ? UInt64.random(in: 0 ... .max) : lockstep_build_id()
 

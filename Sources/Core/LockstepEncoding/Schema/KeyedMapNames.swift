@@ -20,8 +20,11 @@ package struct KeyedMapNames: Sendable, Hashable, Codable {
     let current: String
     /// The earlier names, the oldest first.
     package let former: [Former]
+    /// The positions of some sample keys, by a hash of each key's encoding. They show whether two releases place keys alike.
+    let samplePositions: [String: UInt64]
 
-    package init(_ current: String, former: [Former]) {
+    package init(_ current: String, former: [Former], samplePositions: [String: UInt64] = [:]) {
+        self.samplePositions = samplePositions
         self.current = current
         self.former = former
     }

@@ -30,3 +30,16 @@ package struct ParameterTypes: Sendable, Hashable {
 
     package func hash(into hasher: inout Hasher) {}
 }
+
+extension ActorSchema.Method {
+    /// Returns the first key of a call as text; nil if the method names no key, or the arguments cannot be decoded.
+    package func describeKey(in arguments: [UInt8]) -> String? {
+        guard let name = keys?.first, let place = parameterNames?.firstIndex(of: name) else { return nil }
+        return arguments.withUnsafeBytes { bytes in
+            var reader = WireReader(bytes)
+            // The key only adds to a message.
+            let values = try? parameters.types.prefix(place + 1).map { type -> any Sendable in try reader.read(type) }
+            return values?.last.map { "\($0)" }
+        }
+    }
+}

@@ -96,7 +96,7 @@ extension ActorSchema {
         return movedKeys(from: other, here: here, there: there, rules)
     }
 
-    /// Describes a keyed map whose keys can be read, but would belong to other shards because their type has become or left `UUID`.
+    /// Describes a keyed map whose keys can be read, but would belong to other shards in the other release.
     private func movedKeys(from other: ActorSchema, here: String, there: String, _ rules: TypeComparison.Rules)
         -> String?
     {
@@ -104,14 +104,19 @@ extension ActorSchema {
         for name in (keyedMaps ?? []).flatMap(\.all) {
             guard let key = keyType(ofMap: name), let same = other.keyType(ofMap: name) else { continue }
             let isSameEncoding = types.difference(key, same, of: name) == nil
-            let isPlacedAlike = (key == "UUID") == (same == "UUID")
+            let theirs = other.samplePositions(ofMap: name)
+            let isPlacedAlike = samplePositions(ofMap: name).allSatisfy { theirs[$0] == nil || theirs[$0] == $1 }
             if isSameEncoding, isPlacedAlike { continue }
             return """
-                the keys of property \(name) have other slots on \(here) than on \(there); use a key type of your own with the \
-                former encoding and the former `keyBytes`
+                the keys of property \(name) have other slots on \(here) than on \(there); give the key type the \
+                previous encoding and the previous `keyBytes`
                 """
         }
         return nil
+    }
+
+    private func samplePositions(ofMap name: String) -> [String: UInt64] {
+        keyedMaps?.first { $0.all.contains(name) }?.samplePositions ?? [:]
     }
 
     /// Returns the type of the keys of a property; nil unless the property is a keyed map.

@@ -18,6 +18,12 @@ package final class TypeDescriber {
 
     package init() {}
 
+    /// Returns the encoding of a placeholder value of a type; nil if the type accepts none.
+    package static func sample(of type: Any.Type) -> [UInt8]? {
+        let describer = TypeDescriber()
+        return describer.samples[describer.describe(type)]
+    }
+
     /// Describes a type and returns its name.
     package func describe(_ type: Any.Type) -> String {
         // Both have one encoding, so a release may replace one by the other.

@@ -66,9 +66,12 @@ struct ActorStateExpansion {
             return variable.property.place?.reporting(code) ?? [code]
         }
         let conversions = [
+            "\(access)static var needsCreation: Swift.Bool { \(actor.needsCreation) }",
             checks.inBraces(after: "private func checkTypes()"),
             copies.inBraces(after: "init(of actor: isolated \(actor.name))"),
             loads.inBraces(after: "func load(into actor: isolated \(actor.name))"),
+            variables.map { "try Self.checkDecoding(of: self.\($0.field), since: previous.\($0.field))" }
+                .inBraces(after: "\(access)func checkDecoding(since previous: Self) throws"),
         ]
         let body = members(ofForm: 0) + conversions
         return """

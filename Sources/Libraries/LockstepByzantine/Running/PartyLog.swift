@@ -1,9 +1,9 @@
 import Distributed
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// The durable actor of one party. Its messages are published changes, so each vote is on disk before any other party sees it.
 @Replicated
-distributed actor PartyLog {
+distributed actor PartyLog: ChecksBeforeChanging {
     typealias Change = [Outgoing]
 
     /// Another party that may lack messages.

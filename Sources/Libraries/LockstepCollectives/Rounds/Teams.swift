@@ -1,9 +1,9 @@
 import Distributed
-import Lockstep
+@_spi(Services) import Lockstep
 
 /// The replicated state of all teams. It decides who has contributed to each round, and computes nothing.
 @Replicated
-distributed actor Teams: ViewAware, ClientAware {
+distributed actor Teams: ViewAware, ClientAware, ChecksBeforeChanging {
     /// Tells a client that a round of one of its teams is decided.
     typealias Change = Bool
 

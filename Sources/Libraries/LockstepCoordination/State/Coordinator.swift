@@ -1,12 +1,12 @@
 import Distributed
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollections
 
 /// The replicated state of everything that tasks of a cluster hold or wait for, by its key.
 ///
 /// A withdrawal or a release of an unknown ticket does nothing. It may be sent twice, or after the grace of its owner has ended.
 @Replicated
-distributed actor Coordinator: ViewAware, ClientAware {
+distributed actor Coordinator: ViewAware, ClientAware, ChecksBeforeChanging {
     enum Change: Codable, Sendable, Equatable {
         /// These requests are granted, with a fencing token.
         case admitted([Ticket], token: UInt64)

@@ -1,10 +1,10 @@
 import Distributed
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollections
 
 /// The replicated values of a cluster: counters, and entries with versions.
 @Replicated
-distributed actor Store {
+distributed actor Store: ChecksBeforeChanging {
     enum Change: Codable, Sendable, Equatable {
         /// An entry has another value, or none.
         case put(shelf: String, key: String, [UInt8]?, version: UInt64)

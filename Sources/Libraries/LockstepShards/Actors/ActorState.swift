@@ -5,9 +5,21 @@
 public protocol ActorState: WireCodable, WireDescribed, Sendable {
     /// Creates the state with the declared initial values.
     init()
+
+    /// True if the actor has a method that is marked ``Creates()``.
+    static var needsCreation: Bool { get }
+
+    /// Throws if a variable that differs from a previous state cannot be encoded and decoded again.
+    func checkDecoding(since previous: Self) throws
 }
 
 extension ActorState {
+    /// False, for the state of an earlier release, which runs no method.
+    public static var needsCreation: Bool { false }
+
+    /// Does nothing, for the state of an earlier release.
+    public func checkDecoding(since previous: Self) throws {}
+
     /// Always throws, because only Lockstep's own encoding stores an actor.
     public init(from decoder: any Decoder) throws { throw WireError.ambiguous(type: "\(Self.self)") }
 
@@ -20,6 +32,32 @@ extension ActorState {
     /// Refuses any other variable.
     @available(*, unavailable, message: "a variable of an actor by key must be 'Codable & Sendable'")
     public static func require<Value>(_ variable: Value) {}
+
+    /// Does nothing, because Lockstep's own code decodes the variable.
+    @inlinable public static func checkDecoding<Value: Codable & WireCodable>(of value: Value, since previous: Value)
+        throws
+    {}
+
+    /// Does nothing, because Lockstep's own code decodes the elements.
+    @inlinable public static func checkDecoding<Value: Codable & WireCodable>(
+        of values: [Value], since previous: [Value]
+    ) throws {}
+
+    /// Throws if a changed element of an array cannot be decoded.
+    public static func checkDecoding<Value: Codable>(of values: [Value], since previous: [Value]) throws {
+        for (index, value) in values.enumerated()
+        where index >= previous.count || !StoredBits.areEqual(value, previous[index]) {
+            _ = try WireReader.value(in: WireWriter.bytes(of: value)) as Value
+        }
+    }
+
+    /// Throws if a changed variable cannot be decoded.
+    public static func checkDecoding<Value: Codable>(of value: Value, since previous: Value) throws {
+        if !StoredBits.areEqual(value, previous) { _ = try WireReader.value(in: WireWriter.bytes(of: value)) as Value }
+    }
+
+    /// Does nothing, for a variable that cannot be stored.
+    public static func checkDecoding<Value>(of value: Value, since previous: Value) throws {}
 
     /// Returns the type of a field in the encoding.
     @inlinable public static func encodedType<Value>(of field: Value) -> Value?.Type { Value?.self }

@@ -3,6 +3,9 @@ protocol RunningActors: AnyObject {
     /// The actor whose code is running; nil outside of the actor's methods.
     var runningOwner: WorkOwners? { get throws }
 
+    /// The position of that actor's key.
+    var runningKey: UInt64? { get }
+
     /// Runs a handler of the shard's instance as an update of one actor.
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws
 
@@ -24,16 +27,29 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         @usableFromInline let key: Actor.Key
         @usableFromInline let digest: UInt64
         @usableFromInline let instance: Actor
-        /// True if the actor had no entry, or has deleted itself.
+        /// The state with which the activation has begun.
+        @usableFromInline let previous: Actor.LockstepState
+        /// True if the actor had no entry and is not being created, or has deleted itself.
         @usableFromInline var isNew: Bool
 
         @inlinable
-        init(key: Actor.Key, digest: UInt64, instance: Actor, isNew: Bool) {
+        init(key: Actor.Key, digest: UInt64, instance: Actor, previous: Actor.LockstepState, isNew: Bool) {
+            self.previous = previous
             self.key = key
             self.digest = digest
             self.instance = instance
             self.isNew = isNew
         }
+    }
+
+    /// The relation of a method to the existence of its actors.
+    public enum Presence: Sendable {
+        /// Every key has an actor.
+        case implicit
+        /// The actors must have been created.
+        case required
+        /// The method creates its actor.
+        case created
     }
 
     /// The most calls of `withActor` inside each other. Each needs an instance of its own.
@@ -87,42 +103,62 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// Runs a method of the actor with a key, which is the first of `keys`. If the method throws, nothing changes.
     @inlinable
     public func run<Value>(
-        _ key: Actor.Key, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor, _ method: () throws -> Value
+        _ key: Actor.Key, _ keys: NamedKeys, isQuery: Bool, presence: Presence = .implicit, in actor: isolated Actor,
+        _ method: () throws -> Value
     ) throws -> Value {
         guard let digest = keys.first, initial != nil else { throw Self.notSharded }
         let shard = Actor.Sharded.shardOf(actor)
         activate(key, digest, in: actor)
         defer { activations.removeLast() }
+        if presence != .implicit { try apply(presence, to: keys) }
         let value: Value
         do {
             value = try shard.scope.run(keys, method)
             if let failure = actor.actorSystem.takeLeaveFailure() { throw failure }
+            if !isQuery { try store(activations[0], from: actor) }
         } catch {
             rollBack()
-            throw Self.undone(actor.actorSystem.takeLeaveFailure() ?? error)
+            throw LockstepError.undone(actor.actorSystem.takeLeaveFailure() ?? error)
         }
         if isQuery {
             if !undoLog.isEmpty || shard.hasStagedWork { rollBack() }
             return value
         }
-        store(activations[0], from: actor)
         shard.scope.noteWrite(of: digest)
         if !undoLog.isEmpty { undoLog = [] }
         if shard.hasStagedWork { shard.commitStagedWork(in: actor) }
         return value
     }
 
+    @usableFromInline
+    func apply(_ presence: Presence, to keys: NamedKeys) throws(LockstepError) {
+        guard presence == .required else { return activations[0].isNew = false }
+        let isMissing = activations[0].isNew
+        guard isMissing || keys.others.contains(where: { states.entries.count(in: $0...$0) == 0 }) else { return }
+        let key =
+            isMissing
+            ? "the key \(String(reflecting: activations[0].key).prefix(ShardLog.quotedKeyLength))"
+            : "one of the named keys"
+        throw LockstepError(
+            .noSuchActor,
+            "There is no \(Actor.self) with \(key). Check the key, or create the actor with a method that is marked `@Creates`."
+        )
+    }
+
     @inlinable
     func activate(_ key: Actor.Key, _ digest: UInt64, in instance: isolated Actor) {
         let stored = states.entries[key, digest: digest]
-        if let state = stored ?? initial?.state { instance.lockstepState = state }
-        activations.append(Activation(key: key, digest: digest, instance: instance, isNew: stored == nil))
+        guard let state = stored ?? initial?.state else { preconditionFailure("only a shard has actors") }
+        instance.lockstepState = state
+        activations.append(
+            Activation(key: key, digest: digest, instance: instance, previous: state, isNew: stored == nil))
     }
 
     /// Stores the variables of an instance. A new actor takes no memory until it differs from the initial state.
     @inlinable
-    func store(_ activation: Activation, from instance: isolated Actor) {
+    func store(_ activation: Activation, from instance: isolated Actor) throws(LockstepError) {
         let state = instance.lockstepState
+        do { try state.checkDecoding(since: activation.previous) } catch { throw Self.undecodable(error) }
         // A state that cannot be encoded is not the initial state.
         let isBlank = activation.isNew && (try? WireWriter.bytes(of: state)) == initial?.bytes
         states.entries[activation.key, digest: activation.digest] = isBlank ? nil : state
@@ -130,14 +166,45 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
 
     @usableFromInline
     func rollBack() {
-        while let (activation, state) = undoLog.popLast() {
-            states.entries[activation.key, digest: activation.digest] = state
-        }
+        restoreEntries(keeping: 0)
         shard?.staged = StagedWork()
     }
 
-    /// Runs `body` with the actor of another key.
+    private func restoreEntries(keeping count: Int) {
+        while undoLog.count > count, let (activation, state) = undoLog.popLast() {
+            states.entries[activation.key, digest: activation.digest] = state
+        }
+    }
+
+    /// Returns a closure that takes back all later changes of the running call.
+    private func makeSavepoint() -> () -> Void {
+        func variables(of instance: isolated Actor) -> Actor.LockstepState { instance.lockstepState }
+        let saved = activations.map { (activation: $0, state: $0.instance.inIsolationOfItsMaker(variables)) }
+        return { [self, count = undoLog.count, staged = shard?.staged] in
+            restoreEntries(keeping: count)
+            if let staged { shard?.staged = staged }
+            activations = saved.map(\.activation)
+            for (activation, state) in saved {
+                func load(_ instance: isolated Actor) { instance.lockstepState = state }
+                activation.instance.inIsolationOfItsMaker(load)
+            }
+        }
+    }
+
+    /// Runs `body` with the actor of another key. If `body` throws, its changes are taken back.
     func enter<Value: Sendable, Failure>(
+        _ key: Actor.Key, from caller: isolated Actor, _ body: (isolated Actor) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        let takeBack = Failure.self == Never.self ? nil : makeSavepoint()
+        do {
+            return try visit(key, from: caller, body)
+        } catch {
+            takeBack?()
+            throw error
+        }
+    }
+
+    private func visit<Value: Sendable, Failure>(
         _ key: Actor.Key, from caller: isolated Actor, _ body: (isolated Actor) throws(Failure) -> Value
     ) throws(Failure) -> Value {
         // After a refusal the call fails and is rolled back, but `body` must still supply a value.
@@ -159,13 +226,13 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         func run(in instance: isolated Actor) -> Result<Value, Failure> {
             let ownTable = exchange(&instance.lockstepActors, with: self)
             activate(key, digest, in: instance)
-            defer {
-                let activation = activations.removeLast()
-                undoLog.append((activation, states.entries[key, digest: digest]))
-                store(activation, from: instance)
-                instance.lockstepActors = ownTable
-            }
-            return attempt(in: instance)
+            let result = attempt(in: instance)
+            let activation = activations.removeLast()
+            instance.lockstepActors = ownTable
+            guard case .success = result else { return result }
+            undoLog.append((activation, states.entries[key, digest: digest]))
+            do throws(LockstepError) { try store(activation, from: instance) } catch { shard?.scope.fail(error) }
+            return result
         }
         return try spares[current - 1].inIsolationOfItsMaker(run).get()
     }
@@ -179,12 +246,12 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         shard?.cancelTimers(of: owner)
     }
 
-    /// Returns the error of a method that was rolled back, and so has had no effect.
     @usableFromInline
-    static func undone(_ error: any Error) -> any Error {
-        guard var error = error as? LockstepError else { return error }
-        error.followsAnEffect = false
-        return error
+    static func undecodable(_ error: any Error) -> LockstepError {
+        LockstepError(
+            .encodingFailed,
+            "The update was undone, because the new state of its \(Actor.self) cannot be encoded and decoded again: \(error). Store only values that `init(from:)` accepts.",
+            cause: error)
     }
 
     @usableFromInline
@@ -205,11 +272,15 @@ extension ActorTable: RunningActors {
         get throws { try running.map { WorkOwners(keys: [$0.digest], actorKey: try WireWriter.bytes(of: $0.key)) } }
     }
 
+    var runningKey: UInt64? { running?.digest }
+
     func encodedKeys() throws -> [UInt8] { try WireWriter.bytes(of: Array(states.keys)) }
 
     func runHandler(for settlement: Settlement, ofKey encodedKey: [UInt8], on instance: AnyObject) throws {
         let key: Actor.Key = try WireReader.value(in: encodedKey)
         func run(in actor: isolated Actor) throws {
+            // The handler of a deleted actor would create that actor again.
+            if Actor.LockstepState.needsCreation, states.entries[key, digest: try key.digest] == nil { return }
             try self.run(key, NamedKeys().adding(key), isQuery: false, in: actor) {
                 actor.handle(settlement.outcome, of: settlement.sender.id)
             }

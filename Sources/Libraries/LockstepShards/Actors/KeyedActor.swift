@@ -27,6 +27,18 @@ extension KeyedActor {
         return running.key
     }
 
+    /// The cursor after this actor's last published change. A query that returns it with the state lets a watcher continue from there.
+    ///
+    /// ```swift
+    /// @Query distributed func snapshot() -> Snapshot { Snapshot(moves: moves, cursor: changeCursor) }
+    /// ```
+    public var changeCursor: ChangeCursor {
+        guard let key = lockstepActors.runningKey, let shard = lockstepActors.shard else {
+            preconditionFailure("`changeCursor` may be used only while an update or a query runs")
+        }
+        return ChangeCursor(ofKey: shard.work.changes.cursor(of: key, at: actorSystem.context.now))
+    }
+
     /// A reference to this actor, which can be an argument, a result or part of a state.
     public var reference: Self {
         let id = ActorID(lockstepActors.shard?.place?.family ?? id.group, key: key)
@@ -43,12 +55,24 @@ extension KeyedActor {
     /// timer("expiry", after: .seconds(1800)).expire()
     /// ```
     public func timer(_ name: String, after delay: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, due: actorSystem.context.now + max(delay, .zero), name: name))
+        Deferred(Outlet(actorSystem, TimerPlan(due: actorSystem.context.now + max(delay, .zero), name: name)))
     }
 
     /// Leaves a call of this actor for a date, in place of its earlier timer of that name. A date in the past is due at once.
     public func timer(_ name: String, at date: Date) -> Deferred {
         timer(name, after: Timestamp(date) - actorSystem.context.now)
+    }
+
+    /// Leaves a call of this actor that runs after each interval, in place of its earlier timer of that name.
+    ///
+    /// ```swift
+    /// timer("renewal", every: .seconds(86_400)).renew()
+    /// ```
+    ///
+    /// The timer continues if its method throws, and ends with ``cancelTimer(_:)`` or ``delete()``. Runs that were missed during an
+    /// outage are not made up for.
+    public func timer(_ name: String, every interval: Duration) -> Deferred {
+        Deferred(Outlet(actorSystem, TimerPlan(every: interval, from: actorSystem.context.now, name: name)))
     }
 
     /// Cancels the timer with a name; returns false if this actor has no such timer.
@@ -74,7 +98,8 @@ extension KeyedActor {
     /// }
     /// ```
     ///
-    /// The called method must name the key in ``Keyed(by:)``. Otherwise the call throws `keyNotNamed`, and changes nothing.
+    /// The called method must name the key in ``Keyed(by:)``. Otherwise the call throws `keyNotNamed`, and changes nothing. If `body` throws,
+    /// its changes are rolled back, also if the method catches the error.
     public func withActor<Value: Sendable, Failure>(_ key: Key, _ body: (isolated Self) throws(Failure) -> Value)
         throws(Failure) -> Value
     {

@@ -97,8 +97,8 @@ extension Client {
     /// The client opens a session with a shard when it first calls that shard, and closes the session after some idle seconds. The
     /// sessions with the shards of a `ClientAware` actor stay open.
     ///
-    /// All shards see the handle as one `context.client`. After a `ClientAware` actor has heard of that client's end, updates throw
-    /// `sessionExpired`; ask for the shards again then.
+    /// All shards see the handle as one `context.client`. After a `ClientAware` actor has heard of that client's end, the handle
+    /// continues as another client.
     ///
     /// - Throws: `groupNotHosted` if no member hosts the actor in time, or `schemaMismatch` if it has no shards. If it has another type,
     ///   the calls throw `schemaMismatch`.
@@ -117,14 +117,14 @@ extension Client {
     private func open<Replica>(
         _ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool
     ) async throws -> Shards<Replica> {
-        let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
-        let map = try await openMap()
+        let map = try await group(ShardMap.self, name)
         let isListed = try await map.reading(.local).listsClients()
         let unlisted = SessionKey(opened: ClientRoster.unlisted, nonce: randomNumber())
-        let groups = ShardGroups<Replica>(map: map, openMap: openMap) { shard in
+        let groups = ShardGroups<Replica>(map: map) { shard in
             // Each new session asks again, because a restored map may not know this client, and would never report its end.
             let identity = isListed ? try await map.enroll() : unlisted
-            return try await self.open(name.shard(shard), schema, through: .key(name.shard(shard).name), as: identity)
+            return try await self.open(
+                name.shard(shard), schema, through: .key(name.shard(shard).name), renews: false, as: identity)
         }
         if !keepingSessions {
             Task.detached { [weak groups] in
@@ -200,13 +200,13 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
             options.namesForwardingMembers = true
             options.hasKeysOnDisk = storage != .memory
             options.allowedAtMemoryLimit.formUnion([
-                "lockstep.forget", "lockstep.read", "lockstep.resume", "lockstep.retry", "lockstep.sweep",
+                "lockstep.forget", "lockstep.read", "lockstep.resume", "lockstep.retry",
             ])
             return try await hostShard(name.shard(shard), options) { [weak memory] system in
                 try Shard.make(shard, of: name, tuning, storage: storage, in: system, memberMemory: memory, make)
             }.group
         }
-        let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
+        let groups = ShardGroups<Replica>(map: map, open)
         try await groups.open(first: existing() ?? count)
         let shards = Shards(name, groups, timeout: map.group.usualTimeout, injectedBug: tuning.injectedBug)
         let route = ShardRoute(shards, Replica.cachedSchema)

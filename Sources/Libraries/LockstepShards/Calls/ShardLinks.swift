@@ -38,21 +38,18 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     let watchers = ChangeWatchers()
     let referenceScope: ReferenceScope
     private let openShard: Open
-    private let openMap: @Sendable () async throws -> ShardMap.Handle
-    private let map: Mutex<ShardMap.Handle>
+    private let map: ShardMap.Handle
     private let entries = Mutex<[Int: Entry]>([:])
 
-    init(map: ShardMap.Handle, openMap: @escaping @Sendable () async throws -> ShardMap.Handle, _ open: @escaping Open)
-    {
+    init(map: ShardMap.Handle, _ open: @escaping Open) {
         actorSystem = map.group.actorSystem
         referenceScope = map.group.referenceScope
-        self.map = Mutex(map)
-        self.openMap = openMap
+        self.map = map
         openShard = open
     }
 
     /// True once this member has left its cluster for good.
-    var hasLeft: Bool { map.withLock(\.group).hasLeft }
+    var hasLeft: Bool { map.group.hasLeft }
 
     /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.
     nonisolated(nonsending) func withGroup<Value>(
@@ -70,18 +67,9 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     nonisolated(nonsending) func withControl<Value>(
         within timeout: Int64, _ body: nonisolated(nonsending) (ShardControl) async throws -> Value
     ) async throws -> Value {
-        func control() -> ShardControl {
-            var group = map.withLock(\.group)
-            group.timeout = timeout
-            return ShardControl(ShardMap.Handle(group), self)
-        }
-        do {
-            return try await body(control())
-        } catch let error as LockstepError where error.code == .sessionExpired {
-            let fresh = try await openMap()
-            map.withLock { $0 = fresh }
-            return try await body(control())
-        }
+        var group = map.group
+        group.timeout = timeout
+        return try await body(ShardControl(ShardMap.Handle(group), self))
     }
 
     nonisolated(nonsending) func group(_ shard: Int) async throws -> Group<Replica> {

@@ -38,6 +38,14 @@ struct KeyChangeLog {
     private(set) var journal = ReplicatedSortedMap<UInt64, KeyItem>()
     var counters = Counters()
 
+    /// Returns the number after which the next change of a key follows. Messages between shards carry the time, so the number of a key
+    /// without changes is below its later numbers in other shards too.
+    func cursor(of owner: UInt64, at now: Timestamp) -> UInt64 {
+        last[KeyItem(owner: owner, number: 0)] ?? cursorOfNewKey(at: now)
+    }
+
+    func cursorOfNewKey(at now: Timestamp) -> UInt64 { max(UInt64(clamping: now.nanoseconds), counters.forgotten) }
+
     mutating func append(_ change: KeptChange) {
         kept[change.item] = change
         noteArrival(of: change)

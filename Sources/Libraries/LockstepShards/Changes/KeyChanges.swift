@@ -79,11 +79,18 @@ extension Shards {
     ///
     /// - Parameters:
     ///   - key: The key that is watched.
-    ///   - cursor: The cursor of an earlier change of the same key, from any member or client.
+    ///   - cursor: The cursor of an earlier change of the same key, from any member or client, or ``KeyedActor/changeCursor``.
+    /// - Throws: `invalid` for the cursor of a group, such as `.end(of: version)`. A key's changes are not numbered by versions.
     public nonisolated(nonsending) func changes(of key: some ShardKey, after cursor: ChangeCursor? = nil) async throws
         -> KeyChanges<Replica>
     {
         let owner = try key.digest
+        if let cursor, cursor != ChangeCursor(ofKey: cursor.version) {
+            throw LockstepError(
+                .invalid,
+                "The cursor \(cursor) is not that of a key. Use the cursor of one of the key's changes, or let a query return `changeCursor`."
+            )
+        }
         let start =
             if let cursor { cursor } else { ChangeCursor(ofKey: try await answer(ChangeQuery(owner: owner)).cursor) }
         return KeyChanges(shards: self, owner: owner, encodedKey: try WireWriter.bytes(of: key), start: start)
@@ -100,5 +107,5 @@ extension Shards {
 }
 
 extension ChangeCursor {
-    fileprivate init(ofKey number: UInt64) { self.init(version: number, index: 0) }
+    init(ofKey number: UInt64) { self.init(version: number, index: 0) }
 }

@@ -39,7 +39,7 @@ extension ShardUpdate {
     func publish(_ change: [UInt8], for owner: UInt64, actorKey: [UInt8]?) {
         let previous = shard.work.changes.last[KeyItem(owner: owner, number: 0)]
         if previous == nil { forgetDeletedKeys() }
-        let number = max(previous ?? 0, cursorOfNewKey) + 1
+        let number = max(previous ?? 0, shard.work.changes.cursorOfNewKey(at: system.context.now)) + 1
         shard.work.changes.last[KeyItem(owner: owner, number: 0)] = number
         let kept = KeptChange(
             item: KeyItem(owner: owner, number: number), previous: previous ?? 0, actorKey: actorKey,
@@ -49,11 +49,6 @@ extension ShardUpdate {
         }
         if injectedBug == .changesStay { return }
         if shard.borrowed[loan].changes?.append(kept) == nil { shard.borrowed[loan].changes = [kept] }
-    }
-
-    /// A number below those of all later changes. Messages between shards carry the time, so that holds in other shards too.
-    private var cursorOfNewKey: UInt64 {
-        max(UInt64(clamping: system.context.now.nanoseconds), shard.work.changes.counters.forgotten)
     }
 
     /// Forgets the last numbers of a few keys that have neither entries nor kept changes.
@@ -82,7 +77,7 @@ extension ShardUpdate {
         guard shard.isLocal(slot) else { throw Redirection.busy }
         let log = shard.work.changes
         let last = log.last[KeyItem(owner: query.owner, number: 0)]
-        let present = last ?? cursorOfNewKey
+        let present = log.cursor(of: query.owner, at: system.context.now)
         var answer = ChangeQuery.Answer(cursor: query.after ?? present, shard: index, sequence: log.counters.sequence)
         let range = KeyItem(owner: query.owner, number: answer.cursor)...KeyItem(owner: query.owner, number: .max)
         var bytes = 0

@@ -31,8 +31,6 @@ final class KeyScope {
     @exclusivity(unchecked) private(set) var runs = 0
     /// The key of a running `withOwner`.
     var owner: UInt64?
-    /// True if a method that fails is undone.
-    var rollsBack = false
     /// Nil unless an optimistic read may want to validate its copies.
     @exclusivity(unchecked) var writes: RecentWrites?
 
@@ -71,15 +69,16 @@ final class KeyScope {
         if let failure = failure.take() { throw failure }
     }
 
+    func takeFailure() -> (any Error)? { failure.take() }
+
     /// Lets the running method fail when it ends.
     func fail(_ error: @autoclosure () -> LockstepError) { if failure == nil { failure = error() } }
 
     private func keyNotNamed(_ violation: String) -> LockstepError {
-        let consequence = rollsBack ? "so the method was undone" : "which did nothing; its other changes remain"
-        return LockstepError(
+        LockstepError(
             .keyNotNamed,
             """
-            The method \(violation), \(consequence). Pass each key as an argument, and name that \
+            The method \(violation). Pass each key as an argument, and name that \
             parameter in `@Keyed(by:)`. Only a query without keys may read a whole map.
             """)
     }

@@ -61,6 +61,8 @@ public struct KeyedMapVisit {
     /// The size of the further entries after which the work stops.
     @usableFromInline var bytesLeft = Int.max
     @usableFromInline var sizeLimit = SizeLimit.message
+    /// True if an entry that cannot be decoded counts as one that cannot be encoded. The entry's own shard would lose it otherwise.
+    @usableFromInline var checksDecoding = false
     /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
     @usableFromInline var entriesByMap: [String: Int]?
     /// True if the work chooses the entries of some keys, instead of whole slots.
@@ -177,6 +179,7 @@ public struct KeyedMapVisit {
                 do {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
                     try checkSize(ofEntryAt: start, in: writer)
+                    if checksDecoding { try Self.decode((Key.self, Value.self), at: start, in: writer) }
                     entriesLeft -= 1
                     if work != .copy { map.remove(key, digest: digest, at: &cursor) }
                 } catch {
@@ -192,6 +195,18 @@ public struct KeyedMapVisit {
             }
         }
         if writer.count > 0 { note(writer.bytes, count: entriesBefore - entriesLeft, named: name) }
+    }
+
+    @usableFromInline
+    static func decode<Key: ShardKey, Value: Codable>(
+        _ types: (Key.Type, Value.Type), at start: Int, in writer: borrowing WireWriter
+    ) throws {
+        guard !(Value.self is any AlwaysDecodable.Type) else { return }
+        try writer.withBytes { bytes in
+            var reader = WireReader(.init(rebasing: bytes[start...]))
+            _ = try reader.read(Key.self)
+            _ = try reader.read(Value.self)
+        }
     }
 
     @usableFromInline

@@ -5,7 +5,8 @@ public protocol ShardKey: Hashable, Codable, Sendable {
     /// The bytes that decide the key's ``slot``. Equal keys must have equal bytes, in every release.
     ///
     /// A string has its UTF-8, an integer has its decimal digits, and a `UUID` has its text in lowercase. Any other type has its
-    /// encoding by default.
+    /// encoding by default. `host` computes the bytes of some sample keys, and refuses a release that changes them. So this property
+    /// must not trap for any key that can be decoded.
     var keyBytes: [UInt8] { get throws }
 
     /// The position of ``keyBytes``. A type implements this only to compute the same position without an array.
@@ -39,6 +40,19 @@ extension ShardKey {
 
     /// The number by which a ``KeyedMap`` is sorted.
     @inlinable var digest: UInt64 { get throws { try keyPosition.rawValue } }
+}
+
+extension ShardKey {
+    /// The positions of those sample keys that the type can decode, by a hash of each sample's encoding.
+    static var samplePositions: [String: UInt64] {
+        let texts = ["Sample Key", " {tag}.é/1:a@b ", "3F2504E0-4F89-41D3-9A0C-0305E82C3301", "1234567"]
+        let scalars = texts.map(WireWriter.bytes(ofPlain:)) + [7, -7, 1_234_567].map(WireWriter.bytes(ofPlain:))
+        let samples = scalars + [TypeDescriber.sample(of: Self.self)].compactMap(\.self)
+        return samples.reduce(into: [:]) { positions, sample in
+            // A sample that is no key of this type shows nothing.
+            positions[String(FNV1a.hash32(sample), radix: 16)] = try? (WireReader.value(in: sample) as Self).digest
+        }
+    }
 }
 
 extension ShardKey where Self: BinaryInteger {

@@ -28,12 +28,13 @@ package struct ShardControl: Sendable {
     package init(_ client: Client, _ family: GroupID) async throws {
         let map = try await client.group(ShardMap.self, family)
         self.map = map
-        links = ShardGroups<DynamicActor>(map: map, openMap: { map }) { shard in
+        links = ShardGroups<DynamicActor>(map: map) { shard in
             var builder = SchemaBuilder(DynamicActor.self)
             Shard.describe(KeyedMapList(), to: &builder)
             let common = builder.schema
             let schema = ActorSchema(type: try await map.shardType(), methods: common.methods, types: common.types)
-            return try await client.open(family.shard(shard), schema, through: .key(family.shard(shard).name))
+            return try await client.open(
+                family.shard(shard), schema, through: .key(family.shard(shard).name), renews: false)
         }
     }
 

@@ -1,8 +1,10 @@
+@_spi(Services) import Lockstep
+
 /// The owners of all slots of a sharded actor. Its group has the name of the family, and a replica on every member.
 ///
 /// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
 @Lockstep.Replicated  // In this module, the macro for actors by key hides the plain macro.
-distributed actor ShardMap: ClientAware {
+distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     /// The most shards of one actor. Each shard is a group with rings of its own, and still has 16 slots.
     static let shardsMax = 1024
     /// The age at which a survey may be replaced. An older survey may wait for a shard that was deleted.

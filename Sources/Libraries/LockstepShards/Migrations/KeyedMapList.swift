@@ -3,6 +3,8 @@
 public struct KeyedMapList: Sendable {
     /// The migrations of each map, the oldest first, by the map's present name.
     private var migrations: [String: [any KeyedMigration]] = [:]
+    /// The type of each map's keys, by the map's present name.
+    private var keyTypes: [String: any ShardKey.Type] = [:]
     /// The present name for each name that a map has ever had. The runtime's own tables keep their names.
     private(set) var presentNames = Dictionary(
         uniqueKeysWithValues: KeyTableName.allCases.map { ($0.rawValue, $0.rawValue) })
@@ -18,6 +20,7 @@ public struct KeyedMapList: Sendable {
     public mutating func add<Key, Value>(_ oldest: KeyedMapForm<Key, Value>) {
         let name = oldest.migrations.last?.name ?? oldest.name
         migrations[name] = oldest.migrations
+        keyTypes[name] = Key.self
         presentNames[name] = name
         for former in oldest.migrations.map(\.former) {
             presentNames[former.name] = name
@@ -27,8 +30,10 @@ public struct KeyedMapList: Sendable {
 
     func describe(to schema: inout SchemaBuilder) {
         for (name, migrations) in migrations.sorted(by: { $0.key < $1.key }) {
+            guard let keyType = keyTypes[name] else { preconditionFailure("each map must have a key type") }
             schema.add(
-                keyedMap: KeyedMapNames(name, former: migrations.map(\.former)),
+                keyedMap: KeyedMapNames(
+                    name, former: migrations.map(\.former), samplePositions: keyType.samplePositions),
                 formerTypes: migrations.map(\.formerType))
         }
     }

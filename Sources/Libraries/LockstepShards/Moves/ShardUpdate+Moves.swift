@@ -65,7 +65,7 @@ extension ShardUpdate {
         let due = system.context.now + .microseconds(pause)
         // A shard that has no room for another timer goes on at once.
         let timer = try? system.checkingLimits {
-            Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
+            Outlet(system, TimerPlan(due: due)).leave(ShardMethod.resume.number) { try $0.add(epoch) }
         }
         if timer == nil { try sendNextPart() }
     }

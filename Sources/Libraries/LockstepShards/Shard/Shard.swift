@@ -98,7 +98,7 @@ public final class Shard {
     private(set) weak var memberMemory: MemberMemory?
     @exclusivity(unchecked) var staged = StagedWork()
     /// The actors of a ``KeyedActor``; nil for an actor with keyed maps.
-    var actors: (any RunningActors)? { didSet { scope.rollsBack = true } }
+    var actors: (any RunningActors)?
 
     /// Creates the state of an actor that has all slots.
     public init() {}
@@ -391,4 +391,9 @@ extension LockstepError {
 extension GroupID {
     /// Returns the group of one shard of this family.
     func shard(_ index: Int) -> GroupID { GroupID("\(name)/\(index)") }
+
+    /// Returns the index of a shard of this family; nil for any other group.
+    func shardIndex(of group: GroupID) -> Int? {
+        group.name.hasPrefix("\(name)/") ? Int(group.name.dropFirst(name.count + 1)) : nil
+    }
 }

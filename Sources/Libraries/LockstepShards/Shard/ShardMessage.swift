@@ -181,6 +181,8 @@ struct ShardMessage: Codable, Sendable {
         case follow(call: UInt64, follower: UInt64)
         /// Ends one wait of a call of the receiver.
         case release(call: UInt64)
+        /// Cancels an external effect in the receiver's outbox.
+        case withdraw(effect: EffectID)
         /// Names all clients that have ended so far, by their numbers in the ``ClientRoster``.
         case formerClients([Range<UInt64>])
         case clientEnded(SessionKey)
@@ -264,10 +266,6 @@ enum ShardMethod: String, CaseIterable {
     case fire = "lockstep.fire(_:)"
     /// Brings a ``Settlement`` to its keys, as a transaction.
     case settle = "lockstep.settle(_:)"
-    /// Begins the inquiries about postponed calls that are overdue.
-    case sweep = "lockstep.sweep(_:)"
-    /// Throws if the postponed calls with a ticket may have been lost.
-    case inquire = "lockstep.inquire(_:)"
     /// Answers a ``ChangeQuery``.
     case changes = "lockstep.changes(_:)"
     /// Returns the ``ChangeNews`` after a sequence number.
@@ -278,7 +276,7 @@ enum ShardMethod: String, CaseIterable {
     case actorCount = "lockstep.actorCount(_:)"
 
     /// The methods that no task calls, and without which other shards would wait for ever.
-    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle, .sweep]
+    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry, .wake, .fire, .settle]
 
     private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
 

@@ -78,7 +78,7 @@ extension ShardUpdate {
             because:
                 "A member that hosts this shard runs an earlier release than the other shards. Upgrade or stop that member."
         )
-        let outlet = Outlet(system, due: system.context.now + Self.levelPause)
+        let outlet = Outlet(system, TimerPlan(due: system.context.now + Self.levelPause))
         _ = outlet.leave(ShardMethod.retry.number) { try $0.add([UInt8]()) }
     }
 }

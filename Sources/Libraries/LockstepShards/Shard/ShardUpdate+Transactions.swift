@@ -15,7 +15,7 @@ extension ShardUpdate {
         case .timer: caller = .timer
         case .group(let address):
             caller = .group(address)
-            ticket = ticketForGroups
+            ticket = shard.ticketForGroups(in: system)
         case .task:
             let slot = Slot.of(digest: keys.first ?? 0)
             if shard.state.epoch > 0, !shard.owns(slot) { return .moved(to: shard.state.pointers[slot]) }
@@ -138,10 +138,12 @@ extension ShardUpdate {
 
     /// Copies or takes the entries of some keys, in the form in which they travel.
     private func extractForTravel(
-        _ work: KeyedMapVisit.Work, _ keys: [UInt64], within limit: KeyedMapVisit.SizeLimit = .message
+        _ work: KeyedMapVisit.Work, _ keys: [UInt64], within limit: KeyedMapVisit.SizeLimit = .message,
+        checksDecoding: Bool = false
     ) -> KeyedMapVisit {
         var extracted = KeyedMapVisit(work, keys: keys)
         extracted.sizeLimit = limit
+        extracted.checksDecoding = checksDecoding
         extracted = visit(extracted)
         do {
             extracted.copied = try outgoing(extracted.copied)
@@ -174,7 +176,7 @@ extension ShardUpdate {
         shard.mode = .delivery
         for (place, former) in own.enumerated() {
             let keys = transaction.borrowed[place].keys
-            let changed = extractForTravel(.take, keys)
+            let changed = extractForTravel(.take, keys, checksDecoding: true)
             failure = failure ?? changed.failure ?? changed.excess
             if isComplete, changed.failure == nil {
                 // The entries of a map that only a later release has go back as they came.
@@ -256,7 +258,7 @@ extension ShardUpdate {
     private static func notEncoded(_ error: any Error, hasRun: Bool) -> EncodedOutcome {
         let consequence =
             hasRun ? "The method has run, and all its changes of keyed maps were undone" : "The method did not run"
-        let reason = (error as? LockstepError)?.message ?? "Encoding it throws \(error). Fix its `encode(to:)`."
+        let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
         let message = "An entry cannot travel between shards. \(reason) \(consequence)."
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
     }

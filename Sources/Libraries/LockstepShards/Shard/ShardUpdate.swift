@@ -78,8 +78,6 @@ struct ShardUpdate {
         case .readStep: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ReadStep))
         case .decide: throw method.refusal
         case .wake: try wake()
-        case .sweep: try beginInquiries()
-        case .inquire: try confirm(WireReader.value(in: argument))
         case .fire: try begin(WireReader.value(in: argument) as Firing)
         case .settle: try begin(WireReader.value(in: argument) as Settlement)
         case .changes: return try WireWriter.bytes(of: answer(WireReader.value(in: argument) as ChangeQuery))
@@ -148,6 +146,7 @@ struct ShardUpdate {
         case .move(let order): try begin(order)
         case .follow(let call, let follower):
             try add(follower: KeyCalls.Name(shard: message.from, number: follower), to: call)
+        case .withdraw(let effect): try withdraw(effect: effect)
         case .release(let call): try release([KeyCalls.Name(shard: index, number: call)])
         }
     }

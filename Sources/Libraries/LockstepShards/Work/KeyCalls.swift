@@ -19,7 +19,7 @@ struct KeyCalls {
         let keys: [UInt64]
         /// The encoded key of a ``KeyedActor``.
         let actorKey: [UInt8]?
-        /// A hash of the called group, or of each called key. External effects have no order, and so no receivers.
+        /// A hash of the called group, or of each called key. An effect has one receiver if it runs in order, and otherwise none.
         var receivers: [UInt64]
 
         /// The items of ``KeyCalls/last`` that the call has set.
@@ -40,33 +40,17 @@ struct KeyCalls {
         var awaited = 0
         /// The calls that wait for this call.
         var followers: [Name] = []
-        /// Nil unless the call waits in a shard of its receiver, and no inquiry about the call is under way.
-        var postponement: Postponement?
-        /// The postponed call that this call asks about; nil for a call of the actor.
-        var subject: Postponement?
     }
 
-    /// A receiver's answer that it will run a call later.
-    @Wire
-    struct Postponement: Codable, Sendable {
-        /// The call's identifier in the outbox.
-        let sent: EffectID
-        /// The receiver's ``ShardUpdate/ticketForGroups``.
-        let ticket: Int64
-        /// The time from which the sender asks whether the call is lost, in nanoseconds.
-        let inquiryDue: Int64
-    }
+    /// The receiver of the effects that run in order. The receivers of calls are hashes.
+    static let receiverOfEffects: UInt64 = 0
 
     /// The last pending call of each key for each receiver.
     var last = KeyTable<Name>()
     var pending = ReplicatedSortedMap<UInt64, Pending>()
     /// The number of each call or effect that is in the outbox, by its identifier there.
     var sent = ReplicatedMap<EffectID, UInt64>()
-    /// The calls that have failed as lost, by their identifiers in the outbox. Their true outcomes may still come.
-    var abandoned = ReplicatedSet<EffectID>()
     var lastNumber: UInt64 = 0
-    /// True while the group has a timer for ``ShardMethod/sweep``.
-    var isSweepPlanned = false
 
     /// The number of calls that wait for earlier calls.
     var heldCount: Int { pending.count - sent.count }
@@ -75,8 +59,6 @@ struct KeyCalls {
         try visitor.visit(collection: &last, named: KeyTableName.lastCalls.rawValue)
         try visitor.visit(collection: &pending, named: "lockstep.pendingCalls")
         try visitor.visit(collection: &sent, named: "lockstep.sentCalls")
-        try visitor.visit(collection: &abandoned, named: "lockstep.abandonedCalls")
         try visitor.visit(&lastNumber, named: "lockstep.lastCallNumber")
-        try visitor.visit(&isSweepPlanned, named: "lockstep.isSweepPlanned")
     }
 }

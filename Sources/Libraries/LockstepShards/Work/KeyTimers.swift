@@ -10,10 +10,20 @@ struct KeyTimer: Codable, Sendable {
     let call: EncodedCall
     /// The keys that the call names beside the timer's own key.
     let otherKeys: [UInt64]
+    /// The nanoseconds between two runs; nil for a timer that runs once.
+    var period: Int64?
     /// The number of times that a full outbox has refused the call; nil for none.
     var refusals: Int?
     /// The time of the next attempt after a refusal, in nanoseconds.
     var retryAt: Int64?
+
+    /// Returns the timer that follows a run of this timer; nil unless this timer repeats.
+    func next(at now: Timestamp) -> KeyTimer? {
+        guard let period else { return nil }
+        let next = TimerPlan.due(after: Timestamp(nanoseconds: due), period: period, at: now)
+        return KeyTimer(
+            due: next.nanoseconds, order: order, serial: serial, call: call, otherKeys: otherKeys, period: period)
+    }
 }
 
 /// The timers of a shard's keys. They need only one timer of the group, which wakes the shard when the first of them is due.
@@ -67,6 +77,9 @@ struct KeyTimers {
         let id: EffectID
     }
 
+    /// The most timers of one key. It stops a timer that multiplies, before the other keys lack memory.
+    static let countMaxOfKey = 1 << 16
+
     private(set) var table = KeyTable<KeyTimer>()
     /// The serial of each timer that has not begun to fire in this shard.
     private(set) var alarms = ReplicatedSortedMap<Alarm, UInt64>()
@@ -80,6 +93,16 @@ struct KeyTimers {
         if isBorrowed { return }
         if let former { disarm(item, former) }
         if let timer { arm(item, timer) }
+    }
+
+    /// Throws if a key has no room for a timer.
+    func checkRoom(for item: KeyItem) throws(LockstepError) {
+        guard table.count >= Self.countMaxOfKey, table[item] == nil,
+            table.items(of: item.owner...item.owner).count >= Self.countMaxOfKey
+        else { return }
+        throw LockstepError(
+            .outboxFull,
+            "The key has \(Self.countMaxOfKey) timers, which is the limit. Cancel those that are not needed.")
     }
 
     private mutating func arm(_ item: KeyItem, _ timer: KeyTimer) {

@@ -16,17 +16,19 @@ extension Shard: EffectOwner {
                 id: system.reserveEffectID(), keys: owners.sortedKeys, actorKey: owners.actorKey, receivers: receivers)
         }
         switch work {
-        case .timer(let call, let due, let keys, let name):
+        case .timer(let call, let plan, let keys):
             // A method without keys works on the state of this shard.
             if keys.isEmpty, owners.actorKey == nil { return nil }
             var id = system.reserveEffectID()
             let owner = keys.first(where: owners.keys.contains) ?? owners.keys[0]
-            let item = name.map(owners.item(ofTimer:)) ?? KeyItem(owner: owner, number: id.serial)
+            let item = plan.name.map(owners.item(ofTimer:)) ?? KeyItem(owner: owner, number: id.serial)
+            // A request is refused only if its method is undone.
+            if hasActorsByKey || system.isAttempting { try self.work.timers.checkRoom(for: item) }
             id.keyItem = item
             staged.timers[item] = KeyTimer(
-                due: due.nanoseconds, order: id.order, serial: id.serial,
+                due: plan.due.nanoseconds, order: id.order, serial: id.serial,
                 call: EncodedCall(method: call.method, arguments: (owners.actorKey ?? []) + call.arguments),
-                otherKeys: keys.filter { $0 != owner }.sorted().withoutRepeats)
+                otherKeys: keys.filter { $0 != owner }.sorted().withoutRepeats, period: plan.period)
             return id
         case .call(let call, let keys):
             // The target of a call with keys is one shard, whose name ends with its index.
@@ -37,8 +39,8 @@ extension Shard: EffectOwner {
                 sender: sender(to: receivers), keepsOutboxOrder: keys.isEmpty, target: call.group, held: call)
             staged.steps.append(.call(pending))
             return pending.sender.id
-        case .effect(let effect):
-            let sender = sender(to: [])
+        case .effect(let effect, let isOrdered):
+            let sender = sender(to: isOrdered ? [KeyCalls.receiverOfEffects] : [])
             staged.steps.append(.effect(effect, sender))
             return sender.id
         }
@@ -63,13 +65,37 @@ extension Shard: EffectOwner {
 
     package var heldCalls: Int { work.calls.heldCount }
 
-    package var undoesFailedMethods: Bool { scope.rollsBack }
+    package var hasActorsByKey: Bool { actors != nil }
 
-    /// An actor by key has no code that can run without a key, so it also drops the outcomes of a former history's calls.
-    package func dropsOutcome(of id: EffectID) -> Bool { actors != nil || work.calls.abandoned.contains(id) }
+    package var runningKey: UInt64? { actors?.runningKey }
 
-    package func cancel(_ timer: EffectID) -> Bool {
-        guard let item = timer.keyItem else { return false }
+    package func takeFailure() -> (any Error)? { scope.takeFailure() }
+
+    package func dropStagedWork() { staged = StagedWork() }
+
+    /// The ticket changes with a new history of this shard, and with the repair that a new history of another shard needs. It is never 0.
+    package func ticketForGroups(in system: LockstepSystem) -> Int64 {
+        let repairs = max(state.epoch - 1, 0)
+        return Int64(bitPattern: StableHash.mix(system.context.history?.value ?? 0, UInt64(repairs)) | 1)
+    }
+
+    package func cancel(_ id: EffectID, in system: LockstepSystem) -> Bool? {
+        if let item = id.keyItem { return cancel(timer: id, item) }
+        guard let place, let shard = place.family.shardIndex(of: id.group) else { return nil }
+        let isOfKeys = shard == place.index ? work.calls.sent[id] != nil : scope.owners != nil
+        guard
+            let wasPending = staged.isPending(effect: id)
+                ?? (isOfKeys ? shard != place.index || system.hasEffect(id) : nil)
+        else {
+            return nil
+        }
+        // Only the end of a method commits staged work.
+        guard wasPending, scope.isActive else { return false }
+        staged.steps.append(.withdrawal(id, shard: shard))
+        return true
+    }
+
+    private func cancel(timer: EffectID, _ item: KeyItem) -> Bool {
         guard let isPermitted = KeyScope.permits(item.owner, name: { "of the timer \(timer)" }) else {
             log?.noteRefusedWrite(of: "of the timer \(timer)")
             return false

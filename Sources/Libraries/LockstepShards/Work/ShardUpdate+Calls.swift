@@ -12,12 +12,31 @@ struct Settlement: Codable, Sendable {
 
 // The calls of one key for one receiver run in their order, in whichever shards they were left.
 extension ShardUpdate {
-    /// Puts an external effect into the outbox.
-    func leave(effect: [UInt8], of sender: KeyCalls.Sender) {
-        system.add(effect: effect, as: sender.id)
-        let number = nextCallNumber()
-        shard.work.calls.pending[number] = KeyCalls.Pending(sender: sender, keepsOutboxOrder: false)
-        shard.work.calls.sent[sender.id] = number
+    /// Puts an external effect into the outbox. An effect that runs in order is held there, as a call waits for earlier calls.
+    func leave(effect: [UInt8], of sender: KeyCalls.Sender) throws {
+        system.add(
+            PendingEffect(effect, turn: sender.receivers.isEmpty ? .now : .held, owner: sender.keys[0]), as: sender.id)
+        shard.work.calls.sent[sender.id] = shard.work.calls.lastNumber + 1
+        try leave(KeyCalls.Pending(sender: sender, keepsOutboxOrder: false))
+    }
+
+    /// Cancels an external effect of this shard's outbox.
+    func withdraw(effect id: EffectID) throws {
+        guard let number = shard.work.calls.sent[id], system.cancel(ofGroup: id) else { return }
+        // The followers of an effect that still waits must wait for its predecessors too.
+        if shard.work.calls.pending[number]?.awaited == 0 { try release(end(effect: number)) }
+    }
+
+    /// Forgets an effect for which no handler runs, and returns its followers.
+    private func end(effect number: UInt64) -> [KeyCalls.Name] {
+        guard let effect = shard.work.calls.pending.removeValue(forKey: number) else { return [] }
+        shard.work.calls.sent.removeValue(forKey: effect.sender.id)
+        // The item of a key that is elsewhere stays until that key's next such effect, which need not wait.
+        for item in effect.sender.items where shard.isFree(Slot.of(digest: item.owner)) {
+            let isLast = shard.work.calls.last[item] == KeyCalls.Name(shard: index, number: number)
+            if isLast { shard.work.calls.last.removeValue(forKey: item) }
+        }
+        return effect.followers
     }
 
     /// Puts a call into the outbox, or holds it until the earlier calls of its keys have run.
@@ -41,7 +60,7 @@ extension ShardUpdate {
         if call.awaited == 0 { try release([name]) }
     }
 
-    func nextCallNumber() -> UInt64 {
+    private func nextCallNumber() -> UInt64 {
         shard.work.calls.lastNumber += 1
         return shard.work.calls.lastNumber
     }
@@ -70,6 +89,12 @@ extension ShardUpdate {
                 }
             }
             shard.work.calls.pending[name.number] = call
+            guard call.awaited == 0, call.target == nil, !call.sender.receivers.isEmpty else { continue }
+            if system.hasEffect(call.sender.id) {
+                system.release(effect: call.sender.id)
+            } else {
+                names += end(effect: name.number)
+            }
         }
     }
 
@@ -86,11 +111,11 @@ extension ShardUpdate {
     /// Lets the followers of a finished call go on, and begins the transaction that brings its outcome to its keys.
     func begin(_ settlement: Settlement) throws {
         shard.work.calls.sent.removeValue(forKey: settlement.sent)
+        if case .result = settlement.outcome, shard.work.calls.pending[settlement.number]?.target == nil {
+            return try release(end(effect: settlement.number))
+        }
         guard let call = shard.work.calls.pending.removeValue(forKey: settlement.number) else { return }
-        if let subject = call.subject { return try endInquiry(about: subject, with: settlement.outcome) }
         try release(call.followers)
-        let isEffect = call.sender.receivers.isEmpty
-        if isEffect, case .result = settlement.outcome { return }
         var transaction = CrossShardTransaction(
             call: try ShardMethod.settle.call(settlement), caller: .timer, keys: call.sender.keys)
         // The handler may need the `@PerShard` state of the method that has left the call.
@@ -107,7 +132,7 @@ extension ShardUpdate {
         if let error = system.skipError { throw error }
         do {
             try runHandler(settlement)
-        } catch let error as LockstepError where error.code == .outboxFull && shard.scope.rollsBack {
+        } catch let error as LockstepError where error.code == .outboxFull && shard.hasActorsByKey {
             try retry(settlement)
         }
         if let failure = system.takeLeaveFailure() { throw failure }

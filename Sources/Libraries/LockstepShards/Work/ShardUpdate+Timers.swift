@@ -20,7 +20,7 @@ extension ShardUpdate {
         let planned = shard.work.timers.wakeUp
         if let planned, planned.due <= due { return }
         let id = try system.setTimer(ShardMethod.wake.call(due), due: Timestamp(nanoseconds: due))
-        if let planned { _ = system.cancel(planned.id) }
+        if let planned { system.cancel(ofGroup: planned.id) }
         shard.work.timers.wakeUp = KeyTimers.WakeUp(due: due, id: id)
     }
 
@@ -50,13 +50,13 @@ extension ShardUpdate {
         guard let timer = timer(of: firing) else { return .result([]) }
         let mustWait = shard.work.timers.mustWait(firing.item, timer, isBorrowed: isBorrowed(firing.item))
         if mustWait, !firing.hasFailed { return .result([]) }
-        set(nil, as: firing.item)
+        set(timer.next(at: system.context.now), as: firing.item)
         if firing.hasFailed { return .result([]) }
         // Unlike the timer of a group, this timer can wait. So a full outbox may refuse it, as it refuses a task.
         system.origin = .task
         let runs = shard.scope.runs
         let outcome = commit(timer.call)
-        let hasChangedNothing = shard.scope.runs == runs || shard.scope.rollsBack
+        let hasChangedNothing = shard.scope.runs == runs || shard.hasActorsByKey
         guard hasChangedNothing, case .failure(let error) = outcome.answer, error.code == .outboxFull else {
             return outcome
         }
@@ -90,6 +90,8 @@ extension ShardUpdate {
     }
 
     private func timer(of firing: Firing) -> KeyTimer? {
-        shard.work.timers.table[firing.item].flatMap { $0.serial == firing.serial ? $0 : nil }
+        guard let timer = shard.work.timers.table[firing.item], timer.serial == firing.serial else { return nil }
+        // A repeating timer keeps its serial, and may fire twice for one run.
+        return timer.period == nil || timer.due <= system.context.now.nanoseconds ? timer : nil
     }
 }

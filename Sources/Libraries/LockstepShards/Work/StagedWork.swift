@@ -3,6 +3,8 @@ struct StagedWork {
     enum Step {
         case call(KeyCalls.Pending)
         case effect([UInt8], KeyCalls.Sender)
+        /// The cancellation of an effect in a shard.
+        case withdrawal(EffectID, shard: Int)
         case change(any Codable & Sendable, encoded: [UInt8], WorkOwners)
     }
 
@@ -11,6 +13,15 @@ struct StagedWork {
     var steps: [Step] = []
 
     var isEmpty: Bool { timers.isEmpty && steps.isEmpty }
+
+    /// Returns whether the method has left an effect pending; nil if the method has neither requested nor cancelled it.
+    func isPending(effect id: EffectID) -> Bool? {
+        for step in steps.reversed() {
+            if case .withdrawal(id, _) = step { return false }
+            if case .effect(_, let sender) = step, sender.id == id { return true }
+        }
+        return nil
+    }
 }
 
 /// The keys to which the work of the running code belongs.
@@ -37,7 +48,9 @@ extension ShardUpdate {
         for step in staged.steps {
             switch step {
             case .call(let call): try leave(call)
-            case .effect(let effect, let sender): leave(effect: effect, of: sender)
+            case .effect(let effect, let sender): try leave(effect: effect, of: sender)
+            case .withdrawal(let id, index): try withdraw(effect: id)
+            case .withdrawal(let id, let shard): try send(.withdraw(effect: id), to: shard)
             case .change(let change, let encoded, let owners):
                 system.publishToGroup(change, size: encoded.count, to: nil)
                 for key in owners.sortedKeys { publish(encoded, for: key, actorKey: owners.actorKey) }

@@ -45,7 +45,7 @@ struct RestoreCommand: ParsableCommand {
 
     @Flag(
         help:
-            "Let a later release start from a moment before its upgrade. That release must treat the former updates as they were treated then."
+            "Let another release start from the restored directories. That release must treat the restored updates as they were treated then."
     )
     var anyRelease = false
 
@@ -94,7 +94,7 @@ struct RestoreCommand: ParsableCommand {
         }
         if restore.needsFormerRelease {
             Terminal.writeLine(
-                "The program was upgraded since. Start the release that ran at that moment, and then upgrade again. Other releases refuse these directories, unless you restore with --any-release."
+                "The program was upgraded since. Start the release that ran at that moment, and then upgrade again. Other releases do not run the restored updates, unless you restore with --any-release."
             )
         }
         Terminal.write(source.store.manifest.gaps)

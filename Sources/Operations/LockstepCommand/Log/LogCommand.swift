@@ -13,7 +13,7 @@ struct LogCommand: ParsableCommand {
             LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogFindCommand.self,
             LogBackupCommand.self,
             LogPrepareCommand.self, LogReplayCommand.self, LogRecoverCommand.self,
-            LogSkipCommand.self,
+            LogSkipCommand.self, LogAllowReleaseCommand.self,
             LogPruneCommand.self, LogKeygenCommand.self,
         ]
     )

@@ -77,8 +77,6 @@ extension Mirror {
                 var history = history
                 history.restore(as: origin, afterDeletionAt: deletionTime)
                 history.stored.vote.promotions = promotions
-                // The mirror may have copied the mark of a restore, and a promotion has no way around that mark.
-                history.stored.awaitsOwnRelease = nil
                 return history
             }
         }

@@ -1,4 +1,4 @@
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollections
 import LockstepStorage
 
@@ -6,7 +6,7 @@ import LockstepStorage
 ///
 /// Every replica runs the same updates, so a method must not trap on any input. A method changes no file before its last check.
 @Replicated
-package distributed actor FileTree: ClientAware, GaugeReporting {
+package distributed actor FileTree: ClientAware, GaugeReporting, ChecksBeforeChanging {
     /// The greatest size of a file, and the greatest capacity. The sum of a size and the bytes of a write cannot overflow.
     package static let sizeMax = 1 << 62
     /// The user that may do everything.

@@ -3,7 +3,7 @@ import Synchronization
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
 @Replicated
-distributed actor StoreShard: ResultAware {
+distributed actor StoreShard: ResultAware, ChecksBeforeChanging {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
     private var database1 = KeyedMap<ByteString, Entry>()

@@ -1,4 +1,4 @@
-import LockstepShards
+@_spi(Services) import LockstepShards
 
 extension Node {
     /// Hosts a namespace of the store, and returns it.
@@ -74,7 +74,7 @@ extension Client {
     /// - Throws: `groupNotHosted` if no member hosts the namespace in time.
     public func namespace(_ name: String = Namespace.defaultName) async throws -> Namespace {
         Namespace(name, try await shards(StoreShard.self, GroupID(name))) {
-            try await self.group(Feed.self, Feed.group(of: name))
+            try await self.session(with: Feed.self, Feed.group(of: name))
         }
     }
 }

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Lockstep
+@_spi(Services) import Lockstep
 import LockstepCollections
 import Synchronization
 
@@ -8,7 +8,7 @@ import Synchronization
 /// Times are in milliseconds since 1970. A **stamp** is a rising number in microseconds, so that it does not repeat after a restore.
 /// Every replica runs the same updates, so a method must not trap on any input.
 @Replicated
-distributed actor StreamCoordinator: ResultAware, GaugeReporting {
+distributed actor StreamCoordinator: ResultAware, GaugeReporting, ChecksBeforeChanging {
     @Wire
     struct Catalogue: Codable, Sendable {
         /// The stamp of the last change of any topic.

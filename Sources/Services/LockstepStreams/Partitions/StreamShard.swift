@@ -1,5 +1,5 @@
 import LockstepCollections
-import LockstepShards
+@_spi(Services) import LockstepShards
 import LockstepStorage
 
 /// Some partitions of a set of streams. A shard knows nothing of consumer groups and transactional IDs, and never calls the coordinator.
@@ -7,7 +7,7 @@ import LockstepStorage
 /// Partitions are no keyed state, because the calls of a slot wait while it moves. ``PartitionMove`` moves them while they serve.
 /// Every replica runs the same updates, so a method must not trap on any input.
 @Replicated
-distributed actor StreamShard: ClientAware {
+distributed actor StreamShard: ClientAware, ChecksBeforeChanging {
     @Wire
     enum Change: Codable, Sendable {
         /// A small, stable batch travels with its change, so that a reader at the end of a partition needs no query.

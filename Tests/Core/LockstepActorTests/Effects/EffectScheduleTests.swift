@@ -14,7 +14,7 @@ struct EffectScheduleTests {
     private let second = EffectSchedule.patience
 
     private func schedule(of count: Int) -> EffectSchedule {
-        var schedule = EffectSchedule()
+        var schedule = EffectSchedule(slotCount: 16)
         for index in 0..<count { schedule.add([], at: EffectID.Place(version: 1, index: index), now: 0) }
         return schedule
     }
@@ -51,20 +51,31 @@ struct EffectScheduleTests {
         begun += schedule.takeReady(at: second).map(\.place)
         #expect(begun.count == 32 && begun.contains(healthy) && begun.contains { $0.index == 16 })
         while let time = schedule.nextTime { begun += schedule.takeReady(at: time).map(\.place) }
-        #expect(begun.count == EffectSchedule.inFlightMax)
+        #expect(begun.count == 16 * EffectSchedule.inFlightPerSlot)
         var ended = 0
         while ended < begun.count {
             schedule.remove(begun[ended])
             ended += 1
             begun += schedule.takeReady(at: 1000 * second).map(\.place)
-            #expect(begun.count - ended <= EffectSchedule.inFlightMax)
+            #expect(begun.count - ended <= 16 * EffectSchedule.inFlightPerSlot)
         }
         #expect(begun.count == 3201 && Set(begun).count == 3201)
     }
 
+    @Test("The effects of a key that hang leave room for the effects of other keys")
+    func keysTakeTurns() {
+        var schedule = EffectSchedule(slotCount: 16)
+        for index in 0..<3200 { schedule.add([], of: 1, at: EffectID.Place(version: 1, index: index), now: 0) }
+        var begun = schedule.takeReady(at: 0)
+        while let time = schedule.nextTime { begun += schedule.takeReady(at: time) }
+        #expect(begun.count == 16)
+        schedule.add([], of: 2, at: healthy, now: 1000 * second)
+        #expect(schedule.takeReady(at: 1000 * second).map(\.place) == [healthy])
+    }
+
     @Test("Effects of a case that hangs do not delay the effects of another case")
     func casesHaveTheirOwnSlots() throws {
-        var schedule = EffectSchedule()
+        var schedule = EffectSchedule(slotCount: 16)
         for number in 0..<400 {
             for (index, effect) in [Effect.hook(number), .mail].enumerated() {
                 let place = EffectID.Place(version: UInt64(number), index: index)
@@ -78,6 +89,6 @@ struct EffectScheduleTests {
                 if attempt.place.index == 1 { schedule.remove(attempt.place) }
             }
         }
-        #expect(begun == [EffectSchedule.slotCount, 400])
+        #expect(begun == [16, 400])
     }
 }

@@ -20,7 +20,9 @@ struct EffectStateTests {
         var effects = Effects()
         for number in 0..<timers {
             // Later ones are due earlier.
-            let timer = Timers.Timer(due: Timestamp(nanoseconds: Int64(timers - number)), call: [UInt8(number % 256)])
+            let timer = Timers.Timer(
+                EncodedCall(method: 0, arguments: [UInt8(number % 256)]),
+                due: Timestamp(nanoseconds: Int64(timers - number)))
             atStart {
                 effects.timers.set(timer, at: place(number), present: Timestamp(nanoseconds: start))
             }
@@ -31,7 +33,7 @@ struct EffectStateTests {
                 place: place, incarnation: 0, time: 0, type: "A", isOfRuntime: false,
                 call: EncodedCall(method: 7, arguments: [1]))
             if number % 3 == 0 {
-                effects.outbox.add(effect: [1], at: place)
+                effects.outbox.add(PendingEffect([1], turn: .now), at: place)
             } else {
                 effects.outbox.add(call, to: GroupID("\(number % 3)"))
             }

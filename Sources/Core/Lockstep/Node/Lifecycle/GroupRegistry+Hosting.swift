@@ -35,14 +35,15 @@ extension GroupRegistry {
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
             warnOfNestedCollections(in: first, logger)
-            let worker = EffectWorker(
+            var worker = EffectWorker(
                 group: group, queue: channel.queue, registry: self, attemptsMax: options.effectAttemptsMax,
                 wantsResults: Replica.self is any ResultAware.Type,
                 logger: logger
             ) { [scope = references.scope] effect, id in
                 try await perform(try scope.value(in: effect), id)
             }
-            let replica: @Sendable () -> ActorRunner = { [self, logger] in
+            worker.concurrency = options.effectConcurrency
+            let replica: @Sendable () -> ActorRunner = { [self, logger, worker] in
                 let poller = channel.queue.poller
                 let driver = EffectDriver(
                     queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller),
@@ -156,7 +157,7 @@ extension GroupRegistry {
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log
         }
-        try await checkPoison(in: log)
+        try await checkStateOfOtherRelease(in: log)
         node[group] = log
         log.startSigning()
         if channel.options.hasDatabase(for: channel.schema) {
@@ -177,7 +178,7 @@ extension GroupRegistry {
         _ = try await NodeLog.read(within: node.loadTimeout) {
             var reader = node.store.reader(of: group.name, sharingReads: GroupLog.pause)
             var check = ReleaseCheck(CallCheck(schema, after: [former]), of: group, against: stored)
-            return try check.verify(&reader) {
+            return try check.verify(&reader, for: lockstep_build_id()) {
                 try InstanceState<Replica>.read($0.open(), into: make(LockstepSystem(self, hosting: group)))
             }
         }

@@ -202,6 +202,12 @@ final class Incarnation: Sendable {
     func leave(because error: LockstepError = LockstepError.hasLeft) async {
         stopServing()
         await membership.leave()
+        if let log = registry.pollers.log, await membership.ending?.code == .notMember {
+            // The durable groups write their last snapshots.
+            await registry.pollers.retained.waitForCaptures(until: log.configuration.leaveTimeout.deadline) {
+                log.ending != nil
+            }
+        }
         registry.pollers.runInOrder({ $0.stop(because: error) }, then: { [end] in end.succeed(()) })
         // The reply never fails, and ignores a cancellation.
         try? await end.value(as: Void.self)

@@ -22,9 +22,9 @@ package final class EffectDriver {
     private let retryPause: Int64 = 1_000_000
     /// True if the log has said in this view that timers wait.
     private var hasWarned = false
-    /// The methods that were allowed when timers began to wait for disk space; nil if no timer waits for that.
-    private var methodsAtFullDisk: Set<UInt32>?
-    private static let diskCheckInterval = Duration.milliseconds(100)
+    /// The methods that were allowed when timers began to wait for memory or disk space; nil if no timer waits for that.
+    private var allowedMethods: Set<UInt32>?
+    private static let roomCheckInterval = Duration.milliseconds(100)
     /// The due timers that wait for room in the outbox, in the order of their last attempts.
     private var heldTimers: [DeferredWork: Deque<EffectID.Place>] = [:]
     /// The time at which the next of those timers may be proposed, on the monotonic clock.
@@ -56,15 +56,18 @@ package final class EffectDriver {
     /// - Parameter heldCalls: The calls that a shard keeps outside the outbox.
     func drive(_ effects: inout Effects, heldCalls: Int) -> Int64? {
         guard runsEffects else { return nil }
-        if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
-        if methodsAtFullDisk != nil, methodsAtFullDisk != queue.admission.methodsAtFullDisk {
-            methodsAtFullDisk = nil
+        if effects.outbox.hasNews {
+            for place in effects.outbox.takeWithdrawn() { effectTasks?.remove(place) }
+            begin(effects.outbox.takeReady { begun[$0] != nil })
+        }
+        if allowedMethods != nil, allowedMethods != queue.admission.methodsOfTimers {
+            allowedMethods = nil
             effects.timers.proposeAgain()
         }
         if !heldTimers.isEmpty, now() >= nextReleaseAt { releaseTimers(&effects, heldCalls: heldCalls) }
         var next = driveTimers(&effects)
         if !heldTimers.isEmpty { next = min(next ?? .max, nextReleaseAt) }
-        return methodsAtFullDisk == nil ? next : min(next ?? .max, Self.diskCheckInterval.deadline)
+        return allowedMethods == nil ? next : min(next ?? .max, Self.roomCheckInterval.deadline)
     }
 
     /// Remembers a timer that has not run because the outbox is full. A member that takes over proposes all timers anyway.
@@ -145,10 +148,10 @@ package final class EffectDriver {
     }
 
     private func begin(_ ready: [Outbox.Job]) {
-        var effects: [(place: EffectID.Place, bytes: [UInt8])] = []
+        var effects: [(place: EffectID.Place, effect: PendingEffect)] = []
         for job in ready {
             switch job {
-            case .effect(let place, let bytes): effects.append((place, bytes))
+            case .effect(let place, let effect): effects.append((place, effect))
             case .calls(let target, let calls):
                 begunEver += 1
                 let task = Task(executorPreference: tasks) { [worker] in await worker.run(calls, to: target) }
@@ -164,13 +167,13 @@ package final class EffectDriver {
     private func propose(_ message: () throws -> CallArguments) -> Bool {
         do {
             let message = try message()
-            try queue.checkDiskSpace(for: message)
+            try queue.checkRoom(for: message)
             if try queue.trySend(message, for: .none) != nil { return true }
             // The queue learns of free space only when the poller exchanges with it.
             queue.mark()
             return false
-        } catch let error as LockstepError where error.isDiskNearlyFull {
-            methodsAtFullDisk = methodsAtFullDisk ?? queue.admission.methodsAtFullDisk ?? []
+        } catch let error as LockstepError where error.code == .overloaded || error.isDiskNearlyFull {
+            allowedMethods = allowedMethods ?? queue.admission.methodsOfTimers ?? []
             return true
         } catch {
             // The group has ended here, or a replica cannot run the timer. It is proposed again in the next view.

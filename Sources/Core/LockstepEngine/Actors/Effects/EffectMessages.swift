@@ -75,6 +75,25 @@ struct PlacedOutcome: Codable, Sendable, Equatable {
     let outcome: EncodedOutcome
 }
 
+/// The argument of ``RuntimeMethod/notice``, in a timer or in a call of another group.
+@Wire
+enum RuntimeNotice: Codable, Sendable {
+    /// A call that a shard had postponed has ended.
+    case outcome(PlacedOutcome)
+    /// It is time to ask the receivers of the postponed calls.
+    case inquiriesDue
+    /// A sender asks whether its postponed calls may have been lost.
+    case inquiry(sender: GroupID, ticket: Int64)
+    /// A receiver may have lost the calls of a receipt.
+    case lost(PostponedCalls.Receipt)
+    /// The handler for an outcome is due, because a skipped message has not run it.
+    case missedOutcome(PlacedOutcome)
+    /// The handler for the end of a session is due, for the same reason.
+    case missedEnd(SessionKey)
+
+    var call: EncodedCall { EncodedCall(method: RuntimeMethod.notice, arguments: WireWriter.bytes(ofPlain: self)) }
+}
+
 /// The group that waits for the outcome of a call which a shard has postponed.
 @Wire
 package struct ReturnAddress: Codable, Sendable {

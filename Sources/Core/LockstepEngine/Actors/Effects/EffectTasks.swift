@@ -3,7 +3,7 @@ import Synchronization
 /// Runs the attempts of an ``EffectSchedule`` as tasks, until its member stops running the group's effects.
 final class EffectTasks: Sendable {
     private struct State {
-        var schedule = EffectSchedule()
+        var schedule: EffectSchedule
         var tasks: [EffectID.Place: Task<Void, Never>] = [:]
         /// The task that waits for ``EffectSchedule/nextTime``.
         var alarm: (time: Int64, task: Task<Void, any Error>)?
@@ -16,14 +16,17 @@ final class EffectTasks: Sendable {
 
     private let worker: EffectWorker
     /// The state; nil after ``stop()``.
-    private let state = Mutex<State?>(State())
+    private let state: Mutex<State?>
 
-    init(_ worker: EffectWorker) { self.worker = worker }
+    init(_ worker: EffectWorker) {
+        self.worker = worker
+        state = Mutex(State(schedule: EffectSchedule(slotCount: worker.concurrency)))
+    }
 
-    func add(_ effects: [(place: EffectID.Place, bytes: [UInt8])]) {
+    func add(_ effects: [(place: EffectID.Place, effect: PendingEffect)]) {
         let now = now()
         advance { state in
-            for (place, bytes) in effects { state.schedule.add(bytes, at: place, now: now) }
+            for (place, effect) in effects { state.schedule.add(effect.bytes, of: effect.owner, at: place, now: now) }
         }
     }
 

@@ -8,6 +8,8 @@ package struct EffectWorker: Sendable {
     package let registry: GroupRegistry
     /// The limit of attempts at an external effect; nil for no limit.
     package let attemptsMax: Int?
+    /// See ``GroupOptions/effectConcurrency``.
+    package var concurrency = GroupOptions().effectConcurrency
     /// True if the group's actor is ``ResultAware``.
     package var wantsResults = false
     package let logger: Logger

@@ -6,7 +6,7 @@ extension Effects {
     ///   - targets: Returns the schemas of the actors that this actor refers to.
     ///   - hosted: Returns the schema of a group that this node hosts already.
     func checkCalls(_ check: CallCheck, targets: () -> [ActorSchema], hosted: (GroupID) -> ActorSchema?) throws {
-        for timer in timers.all where !timer.reportsFailure {
+        for timer in timers.all where !timer.isOfRuntime {
             guard let header = timer.call.withUnsafeBytes({ CallHeader($0) }) else { continue }
             try check.require(header.method, Array(timer.call.dropFirst(CallHeader.size)), of: "a pending timer")
         }

@@ -3,10 +3,12 @@
 struct Effects {
     var timers = Timers()
     var outbox = Outbox()
+    var postponed = PostponedCalls()
     var forwarded = ForwardedCalls()
     var sessions = ClientSessions()
     var parts = PartialMessages()
     var unseenRequests = UnseenRequests()
+    var trappedCalls = TrappedCalls()
 
     init() {}
 
@@ -25,28 +27,34 @@ struct Effects {
     func hash(into hasher: inout StateHasher) {
         timers.hash(into: &hasher)
         outbox.hash(into: &hasher)
+        postponed.hash(into: &hasher)
         forwarded.hash(into: &hasher)
         sessions.hash(into: &hasher)
         parts.hash(into: &hasher)
         unseenRequests.hash(into: &hasher)
+        trappedCalls.hash(into: &hasher)
     }
 
     func write(to writer: inout StateWriter) {
         timers.write(to: &writer)
         outbox.write(to: &writer)
+        postponed.write(to: &writer)
         forwarded.write(to: &writer)
         sessions.write(to: &writer)
         parts.write(to: &writer)
         unseenRequests.write(to: &writer)
+        trappedCalls.write(to: &writer)
     }
 
     init(from reader: StateReader) throws {
         timers = try Timers(from: reader)
         outbox = try Outbox(from: reader)
+        postponed = try PostponedCalls(from: reader)
         forwarded = try ForwardedCalls(from: reader)
         sessions = try ClientSessions(from: reader)
         parts = try PartialMessages(from: reader)
         unseenRequests = try UnseenRequests(from: reader)
+        trappedCalls = try TrappedCalls(from: reader)
     }
 
     /// Restarts all pending effects, which another member may or may not have run.

@@ -1,5 +1,30 @@
 import DequeModule
 
+/// An external effect in the outbox.
+@Wire
+package struct PendingEffect: Codable, Sendable {
+    /// The time at which an effect may be performed.
+    @Wire
+    package enum Turn: Codable, Sendable {
+        case now
+        /// After the group's earlier effects of this turn.
+        case inOrder
+        /// When the group's ``EffectOwner`` has released the effect.
+        case held
+    }
+
+    var bytes: [UInt8]
+    var turn: Turn
+    /// The position of the key that has requested the effect; nil for an effect of the group.
+    let owner: UInt64?
+
+    package init(_ bytes: [UInt8], turn: Turn, owner: UInt64? = nil) {
+        self.bytes = bytes
+        self.turn = turn
+        self.owner = owner
+    }
+}
+
 /// The work that updates have left outside their group. This is replicated state, equal on all replicas.
 struct Outbox {
     struct Target: Codable, Sendable, Hashable {
@@ -38,7 +63,7 @@ struct Outbox {
 
     /// Work that one task does, until it reports the outcome in the group's order.
     enum Job {
-        case effect(EffectID.Place, [UInt8])
+        case effect(EffectID.Place, PendingEffect)
         /// The first calls for a target. There is at least one.
         case calls(GroupID, [Call])
 
@@ -55,8 +80,11 @@ struct Outbox {
         }
     }
 
-    /// The limit of external effects: see ``DeferredWork/limit``.
+    /// The limit of external effects of a group, or of an actor by key: see ``DeferredWork/limit``.
     static let effectsMax = 1 << 14
+    /// The number of effects in a shard of actors by key from which each key may have only ``effectsOfKeyMin``.
+    private static let effectsOfShardMax = 1 << 18
+    private static let effectsOfKeyMin = 16
     /// The limit of calls. A ``Throttle`` keeps their number far below this, unless a target is down.
     static let callsMax = 1 << 18
     /// The most calls in one message.
@@ -67,8 +95,13 @@ struct Outbox {
     static let name = "lockstep.outbox"
     private static let callsName = "lockstep.calls"
 
-    /// The encoded external effects.
-    private var effects = PendingEffects<[UInt8]>()
+    private var effects = PendingEffects<PendingEffect>()
+    /// The number of effects of each key that has some.
+    private var effectCounts: [UInt64: Int] = [:]
+    /// The effects that run in order, the oldest first. Some may have left the outbox.
+    private var ordered: Deque<EffectID.Place> = []
+    /// The cancelled effects that ``takeWithdrawn()`` has not returned.
+    private var withdrawn: [EffectID.Place] = []
     private var calls: [GroupID: Deque<Call>] = [:]
     private(set) var callCount = 0
     /// The sum of the calls' hashes.
@@ -88,19 +121,74 @@ struct Outbox {
 
     /// The fuller of the two parts.
     var use: ResourceUse {
-        callCount * Self.effectsMax > effects.count * Self.callsMax
+        let effectsMax = effectCounts.isEmpty ? Self.effectsMax : Self.effectsOfShardMax
+        return callCount * effectsMax > effects.count * Self.callsMax
             ? ResourceUse(.outbox, callCount, of: Self.callsMax)
-            : ResourceUse(.outbox, effects.count, of: Self.effectsMax)
+            : ResourceUse(.outbox, effects.count, of: effectsMax)
     }
 
     // MARK: - In the order
 
-    mutating func add(effect: [UInt8], at place: EffectID.Place) {
+    mutating func add(_ effect: PendingEffect, at place: EffectID.Place) {
         effects.add(effect, at: place)
-        newEffects.append(place)
+        if let owner = effect.owner { effectCounts[owner, default: 0] += 1 }
+        hasNews = true
+        switch effect.turn {
+        case .now: newEffects.append(place)
+        // An effect whose cancellation is undone returns to its place.
+        case .inOrder:
+            if !isOrdered(place) { ordered.insert(place, at: ordered.lastIndex { $0 < place }.map { $0 + 1 } ?? 0) }
+        case .held: break
+        }
         // Only the member that runs the effects takes the new ones.
         if newEffects.count > 2 * effects.count + 64 { newEffects = newEffects.filter { effects[$0] != nil } }
+        if ordered.count > 2 * effects.count + 64 { ordered.removeAll { [effects] in effects[$0] == nil } }
+    }
+
+    private func isOrdered(_ place: EffectID.Place) -> Bool { ordered.last { $0 <= place } == place }
+
+    func hasEffect(at place: EffectID.Place) -> Bool { effects[place] != nil }
+
+    /// Lets a held effect begin.
+    mutating func release(effectAt place: EffectID.Place) {
+        guard var effect = removeEffect(at: place) else { preconditionFailure("only a pending effect can be released") }
+        effect.turn = .now
+        add(effect, at: place)
+    }
+
+    /// Removes an effect that is cancelled; nil if the effect is not pending.
+    mutating func withdraw(effectAt place: EffectID.Place) -> PendingEffect? {
+        guard let effect = removeEffect(at: place) else { return nil }
+        withdrawn.append(place)
         hasNews = true
+        return effect
+    }
+
+    private mutating func removeEffect(at place: EffectID.Place) -> PendingEffect? {
+        guard let effect = effects.remove(place) else { return nil }
+        if effect.turn == .inOrder { hasNews = true }
+        if let owner = effect.owner, let count = effectCounts[owner] {
+            effectCounts[owner] = count > 1 ? count - 1 : nil
+        }
+        return effect
+    }
+
+    /// Throws unless an actor by key may request a further effect. A key with few effects has room until the shard has twice its limit.
+    func checkRoom(forEffectOf key: UInt64) throws(LockstepError) {
+        let limit =
+            switch effects.count {
+            case ..<Self.effectsOfShardMax: Self.effectsMax
+            case ..<(2 * Self.effectsOfShardMax): Self.effectsOfKeyMin
+            default: 0
+            }
+        let count = effectCounts[key, default: 0]
+        guard count >= limit else { return }
+        throw LockstepError(
+            .outboxFull,
+            """
+            The actor has \(count) pending effects, and its limit is \(limit) while its shard has \(effects.count). Their receiver does \
+            not keep up, or cannot be reached; the log says why.
+            """)
     }
 
     mutating func add(_ call: Call, to target: GroupID) {
@@ -111,12 +199,25 @@ struct Outbox {
         noteNews(of: target)
     }
 
+    /// Takes back the call that was added last for a target.
+    mutating func removeLastCall(to target: GroupID) {
+        guard let call = calls[target]?.popLast() else { preconditionFailure("the target must have a call") }
+        if calls[target]?.isEmpty == true { calls[target] = nil }
+        callCount -= 1
+        digest = digest &- call.digest
+    }
+
+    /// Returns true if a call may be on its way to its target.
+    func isSending(callAt place: EffectID.Place) -> Bool {
+        calls.values.contains { $0.prefix(Self.batchMax).contains { $0.place == place } }
+    }
+
     /// Removes the work that a job has done.
     ///
     /// - Returns: The job, and the places of the effect or of the actor's calls that were still pending; nil if nothing was.
     mutating func remove(_ done: DoneEffect) -> (job: Job.Key, places: [EffectID.Place])? {
         guard let target = done.target else {
-            guard effects.remove(done.place) != nil else { return nil }
+            guard removeEffect(at: done.place) != nil else { return nil }
             return (.effect(done.place), [done.place])
         }
         guard var queue = calls.removeValue(forKey: target) else { return nil }
@@ -147,7 +248,9 @@ struct Outbox {
     /// Returns the new effects, and the next calls for each target that has no job.
     mutating func takeReady(unless isBegun: (Job.Key) -> Bool) -> [Job] {
         hasNews = false
-        var jobs: [Job] = exchange(&newEffects, with: []).compactMap { place in
+        dropEndedOrderedEffects()
+        // The schedule ignores an effect that it has already.
+        var jobs: [Job] = (exchange(&newEffects, with: []) + ordered.prefix(1)).compactMap { place in
             effects[place].map { .effect(place, $0) }
         }
         var seen: Set<GroupID> = []
@@ -163,11 +266,18 @@ struct Outbox {
         return jobs
     }
 
+    /// Returns the effects that were cancelled since the last call, so that their attempts can end.
+    mutating func takeWithdrawn() -> [EffectID.Place] { exchange(&withdrawn, with: []).filter { effects[$0] == nil } }
+
+    private mutating func dropEndedOrderedEffects() {
+        while let first = ordered.first, effects[first] == nil { ordered.removeFirst() }
+    }
+
     /// Allows every job to begin again.
     mutating func beginAgain() {
         hasNews = true
         news = targets
-        newEffects = effects.values.keys.sorted()
+        newEffects = effects.values.filter { $1.turn == .now }.keys.sorted()
     }
 
     private var targets: [GroupID] { calls.keys.sorted { $0.name < $1.name } }
@@ -181,10 +291,11 @@ struct Outbox {
 
     /// Replaces each encoded effect for which `replacement` returns other bytes.
     mutating func replaceEffects(_ replacement: ([UInt8]) throws -> [UInt8]?) rethrows {
-        for (place, effect) in effects.values {
-            guard let bytes = try replacement(effect) else { continue }
+        for (place, var effect) in effects.values {
+            guard let bytes = try replacement(effect.bytes) else { continue }
+            effect.bytes = bytes
             _ = effects.remove(place)
-            effects.add(bytes, at: place)
+            effects.add(effect, at: place)
         }
     }
 
@@ -199,8 +310,8 @@ struct Outbox {
     }
 
     init(from reader: StateReader) throws {
-        let stored = try reader.read(Self.name, or: [EffectID.Place: [UInt8]]())
-        for (place, effect) in stored.sorted(by: { $0.key < $1.key }) { add(effect: effect, at: place) }
+        let stored = try reader.read(Self.name, or: [EffectID.Place: PendingEffect]())
+        for (place, effect) in stored.sorted(by: { $0.key < $1.key }) { add(effect, at: place) }
         for (target, queue) in try reader.read(Self.callsName, or: [GroupID: Deque<Call>]()) {
             for call in queue { add(call, to: target) }
         }

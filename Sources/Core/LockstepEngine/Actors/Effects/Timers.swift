@@ -7,12 +7,23 @@ struct Timers {
     /// A future call of the group's own actor.
     struct Timer: Codable, Sendable {
         /// The due time, on the clock of the updates.
-        let due: Timestamp
+        var due: Timestamp
         /// The message of the call.
         let call: [UInt8]
+        /// The nanoseconds between two runs; nil for a timer that runs once.
+        let period: Int64?
 
-        /// True if the timer calls no method, and tells the actor that a canary's end has cost it the original timer.
-        var reportsFailure: Bool { call.withUnsafeBytes { CallHeader($0)?.method } == RuntimeMethod.completion }
+        init(_ call: EncodedCall, due: Timestamp, period: Int64? = nil) {
+            var message = CallArguments()
+            message.begin(CallHeader(.call, method: call.method))
+            message.add(encodedBytes: call.arguments)
+            self.call = message.bytes
+            self.due = due
+            self.period = period
+        }
+
+        /// True if the timer calls no method of the actor, and carries a ``RuntimeNotice``.
+        var isOfRuntime: Bool { call.withUnsafeBytes { CallHeader($0)?.method } == RuntimeMethod.notice }
     }
 
     /// A timer's place in the order of time.
@@ -65,8 +76,30 @@ struct Timers {
         return pending.remove(place)
     }
 
-    /// Makes a timer pending again that was taken and has not run.
+    /// Takes a timer to run it, and sets a repeating timer again. Returns nil if the timer is not pending, or has just run.
+    mutating func fire(_ place: EffectID.Place, at present: Timestamp) -> Timer? {
+        guard let timer = pending[place] else { return nil }
+        guard let period = timer.period else { return take(place) }
+        // Two members may have proposed the same run.
+        guard timer.due <= present else { return nil }
+        _ = take(place)
+        var next = timer
+        next.due = TimerPlan.due(after: timer.due, period: period, at: present)
+        setAgain(next, at: place, present: present)
+        return timer
+    }
+
+    /// Sets a timer whose place is not of the running update.
+    mutating func setAgain(_ timer: Timer, at place: EffectID.Place, present: Timestamp) {
+        pending.add(timer, at: place)
+        noteDue(place, timer, since: now(), present: present)
+    }
+
+    func contains(_ place: EffectID.Place) -> Bool { pending[place] != nil }
+
+    /// Makes a timer pending that is due and has not run.
     mutating func putBack(_ timer: Timer, at place: EffectID.Place) {
+        _ = take(place)
         pending.add(timer, at: place)
         dues[place] = now()
     }
@@ -95,7 +128,7 @@ struct Timers {
 
     private mutating func nextAlarm() -> Alarm? {
         while let alarm = alarms.min {
-            if pending[alarm.place] != nil { return alarm }
+            if dues[alarm.place] == alarm.due { return alarm }
             alarms.removeMin()
         }
         return nil

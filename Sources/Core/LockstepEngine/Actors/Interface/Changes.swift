@@ -1,7 +1,7 @@
 /// The changes that a group's updates publish, as this node's replica executes them.
 ///
-/// If the node is excluded and joins again, the sequence goes on with ``Publication/lagged(cursor:)``. It ends with an error when
-/// the node is out of the cluster for good.
+/// If the node is excluded and joins again, or a client's session ends, the sequence continues with ``Publication/lagged(cursor:)``. It
+/// ends with an error when the node is out of the cluster for good, or the client is closed.
 ///
 /// ```swift
 /// for try await news in inventory.group.changes {
@@ -58,8 +58,8 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
                 let finding: ChangeFeed.Finding
                 do {
                     finding = try feed.next(&position, after: known)
-                } catch let error as LockstepError where error.code == .excluded {
-                    guard let group, case .member = group.way else { throw error }
+                } catch let error as LockstepError where error.code == .excluded || error.code == .sessionExpired {
+                    guard let group else { throw error }
                     feed = try await group.feed(after: feed, endedBy: error)
                     // The group may have begun a new history, in which the former versions mean nothing.
                     known = .end(of: 0)
@@ -144,13 +144,30 @@ extension Group {
     /// The group for a sequence to follow, without this handle's consistency and time limit.
     private var followed: Group { Group(way, .linearizable) }
 
-    /// Returns the feed of the node's next incarnation, as soon as its replica has the group's state.
+    /// Returns the feed of the node's next incarnation, as soon as its replica has the group's state, or of a client's next session.
     fileprivate func feed(after former: ChangeFeed, endedBy error: LockstepError) async throws -> ChangeFeed {
-        try await outlivingInterruptions {
+        if case .client(let client) = way {
+            return try await client.feedOfNextSession(after: error, pause: Self.interruptionPause)
+        }
+        return try await outlivingInterruptions {
             let channel = try self.channel
             try await channel.look(StateWaiter(Replica.self) { _ in true }, consistency, deadline: channel.deadline)
             guard channel.queue.changes !== former else { throw error }
             return channel.queue.changes
+        }
+    }
+}
+
+extension ClientCalling {
+    fileprivate func feedOfNextSession(after error: LockstepError, pause: Duration) async throws -> ChangeFeed {
+        guard renews else { throw error }
+        while true {
+            do {
+                try await renewExpiredSession(within: .max)
+                return watch(after: nil)
+            } catch let error as LockstepError where error.isTransient {
+                try await sleep(for: pause)
+            }
         }
     }
 }

@@ -15,11 +15,19 @@ package protocol ClientCalling: AnyObject, Sendable {
     var silence: Int64 { get }
     /// The members of the cluster.
     var members: [ClusterView.Member] { get }
+    /// True if a call opens another session after the present session has expired.
+    var renews: Bool { get }
 
-    /// Sends an update for a task that waits for the result next.
-    func send(
+    /// Opens another session if the present session has expired and the channel ``renews``.
+    nonisolated(nonsending) func renewExpiredSession(within timeout: Int64) async throws
+
+    /// Lets the work of a holder end before another session opens.
+    func register(_ holder: any Holder)
+
+    /// Runs an update, and returns its encoded result.
+    nonisolated(nonsending) func run(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
-    ) throws -> ClientUpdate
+    ) async throws -> [UInt8]
 
     /// Sends an update that others may follow before it is answered.
     nonisolated(nonsending) func begin(

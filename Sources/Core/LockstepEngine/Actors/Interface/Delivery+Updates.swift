@@ -6,11 +6,22 @@ extension Delivery {
         return false
     }
 
+    @usableFromInline
+    func begin(in system: LockstepSystem) throws(LockstepError) { try system.beginMethod(self) }
+
+    /// Returns a hash of the method and its arguments, or of the method and the key of an actor by key, which is its first argument.
+    func subject(byKey: Bool) -> UInt64 {
+        var key = WireReader(reader.buffer)
+        // The arguments have been decoded, so the key can be skipped.
+        let end = byKey && (try? key.skip()) != nil ? key.offset : reader.buffer.count
+        return StableHash.of(UnsafeRawBufferPointer(rebasing: reader.buffer[..<end]), seed: UInt64(method))
+    }
+
     /// Runs an update. The call fails if the update has requested work that could not be left.
     @inlinable
     public mutating func reply<Result: Codable & Sendable>(in system: LockstepSystem, _ body: () throws -> Result) {
         do {
-            try system.beginMethod(method, isDueTimer: isDueTimer)
+            try begin(in: system)
             let result = try body()
             if let failure = system.endMethod() { return fail(failure) }
             if isAwaited { give(result) }
@@ -23,7 +34,7 @@ extension Delivery {
     @inlinable
     public mutating func reply(in system: LockstepSystem, _ body: () throws -> Void) {
         do {
-            try system.beginMethod(method, isDueTimer: isDueTimer)
+            try begin(in: system)
             try body()
             if let failure = system.endMethod() { return fail(failure) }
             if isAwaited { give() }

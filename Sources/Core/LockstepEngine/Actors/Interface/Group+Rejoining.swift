@@ -11,9 +11,11 @@ extension Group {
         return channel.registry.mayRejoin()
     }
 
-    /// Returns true if an error says only that this member is excluded or out of touch, and the member will come back by itself.
+    /// Returns true if an error says only that this member is excluded or out of touch, and the member will come back automatically.
+    /// In a client, the error says that a session has ended, and that the next call opens another session.
     @_spi(Services)
     public func isInterruption(_ error: any Error) -> Bool {
+        if case .client(let client) = way { return client.renews && (error as? LockstepError)?.code == .sessionExpired }
         guard case .member(let channel) = way, mayRejoin, let error = error as? LockstepError else { return false }
         return switch error.code {
         case .notReplica: false

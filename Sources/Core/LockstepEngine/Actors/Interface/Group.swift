@@ -43,9 +43,15 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         return .nanoseconds(channel.current.registry.pollers.holds.age)
     }
 
-    /// Makes every incarnation of this member end the work of a holder before it leaves. It does nothing in a client.
+    /// Makes every incarnation of this member end the work of a holder before it leaves, and a client before its next session.
     @_spi(Services)
-    public func register(_ holder: some Holder) { memberChannel?.registry.pollers.retained.add(holder) }
+    public func register(_ holder: some Holder) {
+        if case .client(let client) = way {
+            client.register(holder)
+        } else {
+            memberChannel?.registry.pollers.retained.add(holder)
+        }
+    }
 
     /// The time limit of the node's or the client's calls: the `callTimeout` of its configuration.
     public var usualTimeout: Duration {
@@ -220,14 +226,14 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func updateAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try referenceScope.value(in: try await way.client.send(method, within: timeout, arguments).result())
+        try referenceScope.value(in: try await way.client.run(method, within: timeout, arguments))
     }
 
     @usableFromInline
     nonisolated(nonsending) func updateAsClient(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
-        _ = try await way.client.send(method, within: timeout, arguments).result()
+        _ = try await way.client.run(method, within: timeout, arguments)
     }
 
     @usableFromInline

@@ -48,7 +48,7 @@ extension LockstepSystem {
                 return try await run(route, checked)
             } catch let error as LockstepError {
                 // After any other error, a call that was sent may have run.
-                let hasNotRun = call == nil || error.code == .sessionExpired || error.code == .groupDeleted
+                let hasNotRun = call == nil || error.code == .groupDeleted
                 guard hasNotRun else { throw error }
                 guard !isRepeat, await directory.discard(route, to: request.id.group, as: request.type, after: error)
                 else { throw request.naming(error) }

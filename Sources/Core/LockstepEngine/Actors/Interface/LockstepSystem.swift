@@ -1,3 +1,4 @@
+import CLockstep
 import Distributed
 import LockstepFabric
 import Logging
@@ -55,6 +56,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var leaveFailure: (any Error)?
         /// The number of the running update's method; nil in a handler.
         var method: UInt32?
+        /// Nil unless the running method is rolled back if it throws.
+        var attempt: Attempt?
         /// The work for whose room the running timer has to wait.
         var awaitedRoom: DeferredWork?
         /// True inside ``LockstepSystem/checkingLimits(_:)``.
@@ -69,6 +72,11 @@ public final class LockstepSystem: DistributedActorSystem {
         var protocolMethods: Set<UInt32> = []
         var skipError: LockstepError?
         var isReplaying = false
+        /// The number of methods that have begun in the running entry of a log; nil in a group in memory.
+        var callsOfEntry: UInt64?
+        /// The numbers of that entry's calls that have crashed the members, and the calls that were skipped for that reason.
+        var crashedCalls: [UInt64] = []
+        var skippedCalls: [EncodedCall] = []
         /// The replicas of the group, and this node's place among them.
         var replicas: [ClusterView.Member]
         var place: Int
@@ -189,18 +197,33 @@ public final class LockstepSystem: DistributedActorSystem {
         return EffectID(group: context.group, place: place)
     }
 
-    /// Cancels a timer; returns false if it is not pending.
-    package func cancel(_ timer: EffectID) -> Bool {
+    /// Cancels a timer or an external effect; returns false if it is not pending.
+    func cancel(_ id: EffectID) -> Bool {
         checkMayLeave()
-        if timer.keyItem != nil { return effectOwner?.cancel(timer) ?? false }
-        return timer.group == running.value.context.group
-            && running.value.effects.timers.take(timer.place) != nil
+        if let wasPending = effectOwner?.cancel(id, in: self) { return wasPending }
+        return cancel(ofGroup: id)
+    }
+
+    /// Takes a timer or an external effect from the group; returns false if it is not pending.
+    @discardableResult
+    package func cancel(ofGroup id: EffectID) -> Bool {
+        guard id.group == group else { return false }
+        if let timer = running.value.effects.timers.take(id.place) {
+            ifUndone { [now = timeOfLastUpdate] in $0.timers.setAgain(timer, at: id.place, present: now) }
+        } else if let effect = running.value.effects.outbox.withdraw(effectAt: id.place) {
+            ifUndone { $0.outbox.add(effect, at: id.place) }
+        } else {
+            return false
+        }
+        return true
     }
 
     /// Publishes an update's change, at once or when its keyed method ends.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
-        if effectOwner?.take(change: change, for: clients) != true { publishToGroup(change, to: clients) }
+        if effectOwner?.take(change: change, for: clients) == true { return }
+        guard isAttempting else { return publishToGroup(change, to: clients) }
+        running.value.attempt?.changes.append((change, clients))
     }
 
     /// Publishes a change to the group's readers on this node.
@@ -309,6 +332,53 @@ public final class LockstepSystem: DistributedActorSystem {
     /// This node's place among the replicas.
     var place: Int { running.value.place }
 
+    // MARK: - Methods that may throw
+
+    /// Runs a method of an update. If it fails, its timers, calls, effects and changes are dropped, and `restore` runs.
+    @_documentation(visibility: internal)
+    @inlinable
+    public func attempt<Value>(_ method: () throws -> Value, orRestore restore: () -> Void) throws -> Value {
+        beginAttempt()
+        do {
+            let value = try method()
+            try commitAttempt()
+            return value
+        } catch {
+            restore()
+            throw rollBackAttempt(after: error)
+        }
+    }
+
+    /// True while a method runs that is rolled back if it fails.
+    package var isAttempting: Bool { running.value.attempt != nil }
+
+    @usableFromInline
+    func beginAttempt() { running.value.attempt = Attempt() }
+
+    @usableFromInline
+    func commitAttempt() throws {
+        if let failure = effectOwner?.takeFailure() ?? takeLeaveFailure() { throw failure }
+        guard let attempt = running.value.attempt.take() else { preconditionFailure("an attempt must have begun") }
+        for (change, clients) in attempt.changes { publishToGroup(change, to: clients) }
+    }
+
+    /// Returns the error for the caller.
+    @usableFromInline
+    func rollBackAttempt(after error: any Error) -> any Error {
+        guard let attempt = running.value.attempt.take() else { preconditionFailure("an attempt must have begun") }
+        for step in attempt.undoSteps.reversed() { step(&running.value.effects) }
+        effectOwner?.dropStagedWork()
+        // The method's own error may be a consequence of these failures.
+        let causes = [effectOwner?.takeFailure(), takeLeaveFailure()]
+        return LockstepError.undone(causes.compactMap(\.self).first ?? error)
+    }
+
+    /// Notes how to take back work of the running method.
+    @inline(__always)
+    func ifUndone(_ step: @escaping (inout Effects) -> Void) {
+        if isAttempting { running.value.attempt?.undoSteps.append(step) }
+    }
+
     // MARK: - Work that cannot be left
 
     private func count(of work: DeferredWork) -> Int {
@@ -320,6 +390,8 @@ public final class LockstepSystem: DistributedActorSystem {
     ///
     /// - Parameter isDueTimer: True for a timer that can stay pending. A timer that has waited for its keys in a shard cannot.
     func refusal(ofMethodLeaving work: DeferredWork, isDueTimer: Bool) -> LockstepError? {
+        // The request is checked against the limit of its key, and a refusal undoes the method.
+        if work == .effects, effectOwner?.hasActorsByKey == true { return nil }
         let count = count(of: work)
         if case .timer = origin {
             // Only timers that run make room for timers.
@@ -332,10 +404,13 @@ public final class LockstepSystem: DistributedActorSystem {
         return work.refusal(at: count)
     }
 
-    /// Begins the method of an update. Throws if the group has no room for the ``UnseenRequests`` of that method.
-    @usableFromInline
-    func beginMethod(_ method: UInt32, isDueTimer: Bool) throws(LockstepError) {
+    /// Begins the method of an update. Throws if the call has crashed the members, or if the group has no room for the
+    /// ``UnseenRequests`` of that method.
+    func beginMethod(_ call: borrowing Delivery) throws(LockstepError) {
+        let method = call.method
+        let isDueTimer = call.isDueTimer
         running.value.method = method
+        if let count = running.value.callsOfEntry { try beginLoggedCall(call, number: count + 1) }
         for request in running.value.effects.unseenRequests.all where request.method == method {
             guard count(of: request.work) >= request.work.limitOfUnseenRequests else { continue }
             if let refusal = refusal(ofMethodLeaving: request.work, isDueTimer: isDueTimer) { throw refusal }
@@ -346,6 +421,7 @@ public final class LockstepSystem: DistributedActorSystem {
     @usableFromInline
     func endMethod() -> (any Error)? {
         running.value.method = nil
+        if running.value.callsOfEntry != nil { lockstep_crash_mark_call(0) }
         return takeLeaveFailure()
     }
 
@@ -357,11 +433,14 @@ public final class LockstepSystem: DistributedActorSystem {
     /// A request is refused only if its method handles the error, or is undone. Otherwise the state would lack the work for ever.
     package func checkRoom(for work: DeferredWork) throws(LockstepError) {
         checkMayLeave()
+        if work == .effects, let key = effectOwner?.runningKey {
+            return try running.value.effects.outbox.checkRoom(forEffectOf: key)
+        }
         let count = count(of: work)
         let isCheckingLimits = running.value.isCheckingLimits
         let bound = isCheckingLimits ? work.limit : work.limitOfUnseenRequests
         if count < bound { return }
-        if isCheckingLimits || effectOwner?.undoesFailedMethods == true { throw work.refusal(at: count) }
+        if isCheckingLimits || effectOwner?.hasActorsByKey == true { throw work.refusal(at: count) }
         guard let method = running.value.method else { return }
         running.value.effects.unseenRequests.note(UnseenRequests.Request(method: method, work: work))
     }
@@ -403,6 +482,31 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.isCheckingLimits = wasChecking
         if let failure = exchange(&running.value.leaveFailure, with: earlier) { throw failure }
         return id
+    }
+
+    // MARK: - Calls that crash the members
+
+    /// Begins an entry of a log, of which the calls with some numbers have crashed the members.
+    func beginEntry(skipping calls: [UInt64]) {
+        running.value.callsOfEntry = 0
+        running.value.crashedCalls = calls
+    }
+
+    /// Returns the calls that were skipped since the last call of this method.
+    func takeSkippedCalls() -> [EncodedCall] { exchange(&running.value.skippedCalls, with: []) }
+
+    private func beginLoggedCall(_ call: borrowing Delivery, number: UInt64) throws(LockstepError) {
+        running.value.callsOfEntry = number
+        lockstep_crash_mark_call(number)
+        let hasCrashed = running.value.crashedCalls.contains(number)
+        guard hasCrashed || !running.value.effects.trappedCalls.isEmpty else { return }
+        let subject = call.subject(byKey: effectOwner?.hasActorsByKey == true)
+        let now = running.value.context.now
+        guard hasCrashed else { return try running.value.effects.trappedCalls.check(subject, at: now) }
+        running.value.effects.trappedCalls.note(subject, at: now)
+        running.value.skippedCalls.append(call.call)
+        // The error becomes part of the state, so it omits the method's name, which may differ between releases.
+        throw .skipped("A call of version \(version)")
     }
 
     // MARK: - State of the replica beside the actor's own

@@ -2,7 +2,7 @@
 @_documentation(visibility: internal)
 public struct Outlet: Sendable {
     private enum Destination {
-        case timer(LockstepSystem, due: Timestamp, name: String?)
+        case timer(LockstepSystem, TimerPlan)
         case group(LockstepSystem, Outbox.Target, isOfRuntime: Bool)
     }
 
@@ -10,9 +10,7 @@ public struct Outlet: Sendable {
     /// The positions of the keys that the called method names, in the order of its parameters.
     package var keys: [UInt64] = []
 
-    package init(_ system: LockstepSystem, due: Timestamp, name: String? = nil) {
-        destination = .timer(system, due: due, name: name)
-    }
+    package init(_ system: LockstepSystem, _ plan: TimerPlan) { destination = .timer(system, plan) }
 
     package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ type: Target.Type, _ group: GroupID) {
         // The name of the type in the schema, without the work of making the schema.
@@ -42,17 +40,17 @@ public struct Outlet: Sendable {
     /// Lets the running update fail when its method returns, because a call cannot be left.
     package func fail(_ error: any Error) -> EffectID {
         switch destination {
-        case .timer(let system, _, _), .group(let system, _, _): system.noteLeaveFailure(error)
+        case .timer(let system, _), .group(let system, _, _): system.noteLeaveFailure(error)
         }
     }
 
     private func add(_ method: UInt32, _ arguments: (inout CallArguments) throws -> Void) throws -> EffectID {
         switch destination {
-        case .timer(let system, let due, let name):
+        case .timer(let system, let plan):
             try system.checkRoom(for: .timers)
             let call = try EncodedCall(method, arguments)
-            return try system.effectOwner?.take(.timer(call, due: due, keys: keys, name: name), in: system)
-                ?? system.setTimer(call, due: due)
+            return try system.effectOwner?.take(.timer(call, plan, keys: keys), in: system)
+                ?? system.setTimer(call, due: plan.due, period: plan.period)
         case .group(let system, let target, isOfRuntime: true):
             return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: true)
         case .group(let system, let target, isOfRuntime: false):
@@ -72,6 +70,7 @@ extension LockstepSystem {
     {
         checkIsolated()
         let incarnation = member(0).incarnation
+        ifUndone { $0.outbox.removeLastCall(to: target.group) }
         return try leave { id, now, effects in
             let call = Outbox.Call(
                 place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type,
@@ -81,17 +80,29 @@ extension LockstepSystem {
     }
 
     /// Lets an update set a timer of the group.
-    package func setTimer(_ call: EncodedCall, due: Timestamp) throws -> EffectID {
-        try leave { id, now, effects in
-            var message = CallArguments()
-            message.begin(CallHeader(.call, method: call.method, stamp: now.nanoseconds))
-            message.add(encodedBytes: call.arguments)
-            effects.timers.set(Timers.Timer(due: due, call: message.bytes), at: id.place, present: now)
+    ///
+    /// - Parameter period: The nanoseconds between two runs; nil for a timer that runs once.
+    package func setTimer(_ call: EncodedCall, due: Timestamp, period: Int64? = nil) throws -> EffectID {
+        let id = try leave { id, now, effects in
+            effects.timers.set(Timers.Timer(call, due: due, period: period), at: id.place, present: now)
         }
+        ifUndone { _ = $0.timers.take(id.place) }
+        return id
     }
 
     /// Puts an external effect into the outbox, under an identifier that the running update has reserved.
-    package func add(effect: [UInt8], as id: EffectID) { withEffects { $0.outbox.add(effect: effect, at: id.place) } }
+    package func add(_ effect: PendingEffect, as id: EffectID) {
+        withEffects { $0.outbox.add(effect, at: id.place) }
+        ifUndone { _ = $0.outbox.withdraw(effectAt: id.place) }
+    }
+
+    /// Returns true if the outbox has an external effect.
+    package func hasEffect(_ id: EffectID) -> Bool {
+        id.group == group && withEffects { $0.outbox.hasEffect(at: id.place) }
+    }
+
+    /// Lets a held effect be performed.
+    package func release(effect id: EffectID) { withEffects { $0.outbox.release(effectAt: id.place) } }
 
     // MARK: - For shards
 
@@ -105,11 +116,12 @@ extension LockstepSystem {
         try leave(call, to: Outbox.Target(group: group, type: nil), isOfRuntime: true)
     }
 
-    /// Sends the outcome of a postponed call to the group that has made it, unless that group has no use for it.
+    /// Sends the outcome of a postponed call to the group that has made it.
     package func complete(_ address: ReturnAddress, with outcome: EncodedOutcome) throws {
-        if outcome.hasReturned, !address.wantsResult { return }
-        let completion = PlacedOutcome(place: address.id.place, outcome: outcome)
-        try leave(EncodedCall(RuntimeMethod.completion) { try $0.add(completion) }, toRuntimeOf: address.id.group)
+        let outcome = outcome.hasReturned && !address.wantsResult ? .result([]) : outcome
+        try leave(
+            RuntimeNotice.outcome(PlacedOutcome(place: address.id.place, outcome: outcome)).call,
+            toRuntimeOf: address.id.group)
     }
 }
 

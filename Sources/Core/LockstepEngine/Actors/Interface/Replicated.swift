@@ -22,7 +22,7 @@ import Distributed
 /// be synchronous and not generic, and their arguments, results and the stored properties must be `Codable &
 /// Sendable`; they may throw.
 /// A stored property that is marked ``Local()`` belongs to one replica alone.
-/// An update that throws does not undo what it changed before: every replica throws at the same place.
+/// An update that throws changes nothing: its properties, timers, calls, effects and published changes are rolled back.
 ///
 /// Methods of one full name may take different types; they are called through the handle, not through a resolved
 /// reference.

@@ -14,7 +14,7 @@ extension ReplicatedActor {
     /// The timer is due `delay` after this update's ``UpdateContext/now``, and runs once, soon after that. Only an
     /// update may set a timer.
     public func after(_ delay: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, due: actorSystem.context.now + max(delay, .zero)))
+        Deferred(Outlet(actorSystem, TimerPlan(due: actorSystem.context.now + max(delay, .zero))))
     }
 
     /// Sets a timer for a date, as ``after(_:)`` does for a delay. A timer for a past date is due at once.
@@ -24,9 +24,24 @@ extension ReplicatedActor {
     /// ```
     public func at(_ date: Date) -> Deferred { after(Timestamp(date) - actorSystem.context.now) }
 
-    /// Cancels a timer; returns false if it has run, or was already cancelled.
+    /// Leaves a call of this actor that runs after each interval, until the timer is cancelled.
+    ///
+    /// ```swift
+    /// sweeper = every(.seconds(60)).sweep()
+    /// ```
+    ///
+    /// The timer continues if its method throws. Runs that were missed during an outage are not made up for. An interval of less than
+    /// a millisecond counts as one millisecond.
+    public func every(_ interval: Duration) -> Deferred {
+        Deferred(Outlet(actorSystem, TimerPlan(every: interval, from: actorSystem.context.now)))
+    }
+
+    /// Cancels a timer or an external effect; returns false if it has ended, or was already cancelled.
+    ///
+    /// An attempt at the effect that is in progress is cancelled as a task, and may still reach its receiver. No handler runs for a
+    /// cancelled effect. In a sharded actor, the result is true for any effect that another shard performs.
     @discardableResult
-    public func cancel(_ timer: EffectID) -> Bool { actorSystem.cancel(timer) }
+    public func cancel(_ id: EffectID) -> Bool { actorSystem.cancel(id) }
 
     /// Leaves a call of another group. It runs there once, after the calls that this group left for it before.
     ///
@@ -49,16 +64,23 @@ extension ReplicatedActor {
     /// throws.
     ///
     /// The effect may run more than once; use its ID to detect repeats. Only an update may schedule an effect.
+    ///
+    /// - Parameters:
+    ///   - effect: The work to do.
+    ///   - inOrder: True if the effect begins only when the earlier such effects of this actor have ended. In a sharded actor,
+    ///     each key has an order of its own.
     @discardableResult
-    public func perform(_ effect: Effect) -> EffectID {
+    public func perform(_ effect: Effect, inOrder: Bool = false) -> EffectID {
         do {
             try actorSystem.checkRoom(for: .effects)
             var encoded = CallArguments()
             try encoded.addAll { try $0.add(effect) }
             let bytes = encoded.bytes
-            if let id = try actorSystem.effectOwner?.take(.effect(bytes), in: actorSystem) { return id }
+            if let id = try actorSystem.effectOwner?.take(.effect(bytes, isOrdered: inOrder), in: actorSystem) {
+                return id
+            }
             let id = actorSystem.reserveEffectID()
-            actorSystem.add(effect: bytes, as: id)
+            actorSystem.add(PendingEffect(bytes, turn: inOrder ? .inOrder : .now), as: id)
             return id
         } catch {
             return actorSystem.noteLeaveFailure(error)

@@ -93,8 +93,8 @@ extension ActorReplica {
             .sessionExpired,
             """
             The client's session with "\(group)" has ended: the group did not hear from the client for longer than \
-            `sessionTimeout`, or it was created anew, restored, or recovered with accepted loss. Ask the client for the \
-            group again to open a new session.
+            `sessionTimeout`, or it was created anew, restored, or recovered with accepted loss. The next call opens \
+            another session.
             """
         )
     }

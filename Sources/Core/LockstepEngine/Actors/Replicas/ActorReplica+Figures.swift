@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepLog
 
 // The values that the status, the monitoring and the tests read between two updates.
 extension ActorReplica {
@@ -40,7 +41,7 @@ extension ActorReplica {
                 ResourceUse(
                     .parts, effects.parts.byteCount,
                     of: (queue.parts?.limit ?? .usual).bytes * (instance.epoch?.replicas.count ?? 1)),
-                ResourceUse(.skippedUpdates, counts.value.skippedEntries, of: Poison.skipsMax),
+                ResourceUse(.skippedUpdates, counts.value.skippedEntries, of: LogSkips.countMax),
                 history.value.use,
             ]
         }

@@ -125,7 +125,7 @@ final class ReplicaAudit<Actor: ReplicatedActor>: AuditRunner {
         state = state.withoutLargeProperties
         guard !exchange(&hasLeftOutProperties, with: true) else { return }
         logger.warning(
-            "the audit no longer compares a large standard collection, and each snapshot will make an update copy it",
+            "the audit no longer compares a large standard collection, and each snapshot or method that can throw will make an update copy it",
             metadata: ["fix": "\(fixes.joined(separator: "; "))"])
     }
 

@@ -58,7 +58,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         defer { system.origin = .task }
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
-            guard method != RuntimeMethod.completion else { return noteCompletion(arguments, on: actor) }
+            guard method != RuntimeMethod.notice else { return receive(notice: arguments, on: actor) }
             system.origin = .group(
                 ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
             let outcome = actor.run(method, arguments)
@@ -73,14 +73,15 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
 
     /// Runs a timer, unless it has run or was cancelled before.
     private func executeTimer(_ place: EffectID.Place, on actor: isolated Actor) {
-        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        let now = system.timeOfLastUpdate
+        guard let timer = system.withEffects({ $0.timers.fire(place, at: now) }) else { return }
         let outcome = PendingReply()
         system.origin = .timer
         defer { system.origin = .task }
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
-            guard header.method != RuntimeMethod.completion else {
-                return noteCompletion(header.arguments(in: payload), on: actor)
+            guard header.method != RuntimeMethod.notice else {
+                return receive(notice: header.arguments(in: payload), on: actor)
             }
             var delivery = Delivery(header, payload, pending: outcome)
             delivery.isDueTimer = true
@@ -99,42 +100,66 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         guard let (job, places) = system.withEffects({ $0.outbox.remove(done) }) else { return }
         driver.noteDone(job)
         if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
-        guard case .calls = job else {
+        guard case .calls(let target) = job else {
             settleWithKeys(.result([]), of: EffectID(group: system.group, place: done.place), on: actor)
             return
         }
         var outcomes = (done.outcomes ?? [])[...]
         let wantsResults = actor is any ResultAware || system.effectOwner != nil
-        for place in places where wantsResults || !outcomes.isEmpty {
+        let hasEarlyOutcomes = system.withEffects { $0.postponed.early.count > 0 }
+        for place in places where wantsResults || hasEarlyOutcomes || !outcomes.isEmpty {
             outcomes = outcomes.drop { $0.place < place }
-            note(outcomes.first?.place == place ? outcomes.removeFirst().outcome : .result([]), of: place, on: actor)
+            let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : .result([])
+            if hasEarlyOutcomes, system.withEffects({ $0.postponed.early.remove(place) }) != nil { continue }
+            if case .redirected(.postponed(let ticket)) = outcome {
+                notePostponed(place, PostponedCalls.Receipt(target: target, ticket: ticket))
+            } else {
+                note(outcome, of: place, on: actor)
+            }
+        }
+        if case .failed(let code, _)? = done.outcomes?.first?.outcome, LockstepError.Code(code) == .groupDeleted {
+            failPostponedCalls(on: actor) { $0.receipt.target == target }
         }
     }
 
-    /// Reports the outcome of a call that a shard had postponed, or of a timer that was skipped.
-    func noteCompletion(_ arguments: UnsafeRawBufferPointer, on actor: isolated Actor) {
+    func receive(notice arguments: UnsafeRawBufferPointer, on actor: isolated Actor) {
         // Only the runtime writes these bytes, and the user's result stays encoded inside them.
-        if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
-            note(call.outcome, of: call.place, on: actor)
+        switch try? WireReader.value(in: arguments) as RuntimeNotice {
+        case .outcome(let call): noteEnd(of: call, on: actor)
+        case .inquiriesDue: inquire(on: actor)
+        case .inquiry(let sender, let ticket):
+            // The sender asks again.
+            guard system.skipError == nil, ticket != system.effectOwner?.ticketForGroups(in: system) else { return }
+            send(.lost(PostponedCalls.Receipt(target: system.group, ticket: ticket)), to: sender)
+        case .lost(let receipt): failPostponedCalls(on: actor) { $0.receipt == receipt }
+        case .missedOutcome(let call): note(call.outcome, of: call.place, on: actor)
+        case .missedEnd(let session): (actor as? any ClientAware)?.note(ended: session)
+        case nil: break
         }
     }
 
-    /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
+    /// Lets a timer run a handler that a skipped message has not run. The process may have been killed from outside, or have crashed in
+    /// another part of that message. If the timer is skipped too, it is dropped, so that a handler that crashes ends no further process.
+    ///
+    /// - Parameter place: A place that no other timer has.
+    func runLater(_ notice: RuntimeNotice, at place: EffectID.Place) {
+        let timer = Timers.Timer(notice.call, due: system.timeOfLastUpdate)
+        system.withEffects { $0.timers.putBack(timer, at: place) }
+    }
+
+    /// Tells the actor the outcome of a call or an effect.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
         let id = EffectID(group: system.group, place: place)
-        if case .redirected(let redirection) = outcome {
-            guard case .postponed(let ticket) = redirection else { return }
-            system.effectOwner?.notePostponed(id, ticket: ticket, in: system)
-            return
-        }
         if driver.runsEffects, let failure = EffectFailure(id, outcome) {
             // A typed error is an answer that the actor may expect.
             logger.log(
                 level: failure.error == nil ? .error : .debug, "an effect has failed",
                 metadata: ["effect": "\(failure)"])
         }
-        guard !settleWithKeys(outcome, of: id, on: actor), system.skipError == nil else { return }
-        if system.effectOwner?.dropsOutcome(of: id) == true { return }
+        guard !settleWithKeys(outcome, of: id, on: actor), system.effectOwner?.hasActorsByKey != true else { return }
+        guard system.skipError == nil else {
+            return runLater(.missedOutcome(PlacedOutcome(place: place, outcome: outcome)), at: place)
+        }
         actor.handle(outcome, of: id)
         system.logLeaveFailure()
     }
@@ -147,6 +172,68 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         // The call has no result, and a shard logs its errors itself.
         _ = actor.run(settlement)
         return true
+    }
+
+    // MARK: - Calls that a shard has postponed
+
+    private func notePostponed(_ place: EffectID.Place, _ receipt: PostponedCalls.Receipt) {
+        let call = PostponedCalls.Call(receipt: receipt, history: system.presentCursor.history)
+        system.withEffects { $0.postponed.calls.add(call, at: place) }
+        planInquiries()
+    }
+
+    /// Reports the outcome of a postponed call, unless that call has failed as lost.
+    private func noteEnd(of call: PlacedOutcome, on actor: isolated Actor) {
+        let isAwaited = system.withEffects { effects in
+            if effects.postponed.calls.remove(call.place) != nil { return true }
+            guard effects.outbox.isSending(callAt: call.place), effects.postponed.early[call.place] == nil else {
+                return false
+            }
+            effects.postponed.early.add(true, at: call.place)
+            return true
+        }
+        planInquiries()
+        if isAwaited { note(call.outcome, of: call.place, on: actor) }
+    }
+
+    private func inquire(on actor: isolated Actor) {
+        let history = system.presentCursor.history
+        failPostponedCalls(on: actor) { $0.history != history }
+        for receipt in system.withEffects({ $0.postponed.receipts }) {
+            send(.inquiry(sender: system.group, ticket: receipt.ticket), to: receipt.target)
+        }
+    }
+
+    private func failPostponedCalls(on actor: isolated Actor, where isLost: (PostponedCalls.Call) -> Bool) {
+        let places = system.withEffects { $0.postponed.removeAll(where: isLost) }
+        planInquiries()
+        let error = LockstepError(
+            .outcomeUnknown,
+            "The receiver has accepted the call, and then it or the sender was restored, repaired, deleted or begun anew. Check the receiver's state before you repeat the call."
+        )
+        for place in places { note(EncodedOutcome(.failure(error)), of: place, on: actor) }
+    }
+
+    /// Keeps one repeating timer for the inquiries as long as some call is postponed.
+    private func planInquiries() {
+        let now = system.timeOfLastUpdate
+        let place = PostponedCalls.timerPlace
+        system.withEffects { effects in
+            guard effects.postponed.calls.count > 0 else { return _ = effects.timers.take(place) }
+            guard !effects.timers.contains(place) else { return }
+            let plan = TimerPlan(every: PostponedCalls.inquiryInterval, from: now)
+            effects.timers.setAgain(
+                Timers.Timer(RuntimeNotice.inquiriesDue.call, due: plan.due, period: plan.period), at: place,
+                present: now)
+        }
+    }
+
+    private func send(_ notice: RuntimeNotice, to group: GroupID) {
+        do {
+            try system.leave(notice.call, toRuntimeOf: group)
+        } catch {
+            preconditionFailure("the outbox must have room for a notice: \(error)")
+        }
     }
 
     // MARK: - Driving effects
@@ -162,6 +249,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
             guard calls >= Throttle.callsMax || queue.throttle.isClosed else { return }
             queue.throttle.note(calls: calls, progress: effects.outbox.callsDone)
         }
+        if !driver.runsEffects { system.withEffects { _ = $0.outbox.takeWithdrawn() } }
         guard driver.runsEffects, !canary.isHeld else { return nil }
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0, heldCalls: heldCalls) }
     }

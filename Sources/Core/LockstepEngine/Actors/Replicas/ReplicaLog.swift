@@ -53,7 +53,7 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
         let database = system.database
         database?.beginUpdates()
         defer { database?.endUpdates() }
-        let skipped = skippedEntries.filter { $0.term == term }.map(\.index)
+        let skips = skippedEntries.filter { $0.term == term && $0.index > start }
         while let entry = LogEntry(in: entries, at: offset) {
             if index > start, slice?.ends(after: index) == true { break }
             index += 1
@@ -64,7 +64,10 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
                     of: InstanceState<Actor>.storedProperties(of: actor), viewIndex: entry.kind == .update ? nil : index
                 )
             }
-            let isSkipped = !skipped.isEmpty && skipped.contains(index)
+            let skippedCalls = skips.isEmpty ? [] : skips.filter { $0.index == index }.map(\.call)
+            let isSkipped = skippedCalls.contains(0)
+            system.beginEntry(skipping: skippedCalls)
+            defer { if !skippedCalls.isEmpty { replica.skipper.report(system.takeSkippedCalls()) } }
             guard entry.kind == .update else {
                 enter(entry, isSkipped: isSkipped)
                 continue
@@ -136,6 +139,11 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
         replica.reads.forgetMarks()
         counts.value.updates = header.updates
         if let view = header.view { enter(view) }
+    }
+
+    func resumeReplay(executed: [UInt64]) {
+        system.isReplaying = true
+        if executed.count == counts.value.executed.count { counts.value.executed = executed }
     }
 
     func endReplay(executed: [UInt64]) {

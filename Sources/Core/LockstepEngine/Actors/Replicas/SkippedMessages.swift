@@ -36,7 +36,7 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
             return
         }
         let name = Actor.cachedSchema.name(ofMethod: header.method)
-        let error = Self.skipped("\"\(name)\"")
+        let error = LockstepError.skipped("\"\(name)\"")
         nonisolated(unsafe) let skipper = self
         let reply: PendingReply? = if case .reply(let reply) = waiting { reply } else { nil }
         if header.kind == .timer, let place: EffectID.Place = try? header.origin(of: message.payload) {
@@ -59,21 +59,38 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         guard let header = CallHeader(entry.payload) else { return }
         system.begin(header, position: index, from: entry.sender)
         // The error becomes part of the state, so it omits the method's name, which may differ between releases.
-        settle(header, entry.payload, from: entry.sender, Self.skipped("Version \(system.version)"), nil, on: actor)
+        settle(
+            header, entry.payload, from: entry.sender, LockstepError.skipped("Version \(system.version)"), nil,
+            on: actor)
         system.end()
         counts.value.updates += 1
+        logger.error(
+            "an update is skipped with all its calls",
+            metadata: ["in": "\(entry.method(in: Actor.cachedSchema))", "version": "\(system.version)"])
     }
 
-    /// Replaces a skipped timer by a timer that tells the actor of the failure. The handler thus runs on the next canary first.
-    ///
-    /// If that second timer is skipped too, it is dropped, so that a handler that crashes does not end one process after the other.
+    /// Logs the calls of an entry that were skipped because they had crashed the members.
+    func report(_ calls: [EncodedCall]) {
+        for call in calls {
+            let method = Actor.cachedSchema.method(numbered: call.method)
+            var metadata: Logger.Metadata = [
+                "method": "\(Actor.cachedSchema.name(ofMethod: call.method))", "version": "\(system.version)",
+            ]
+            metadata["key"] = method?.describeKey(in: call.arguments).map { "\($0)" }
+            logger.error("a call has crashed the members, and is skipped", metadata: metadata)
+        }
+    }
+
+    /// Tells the actor that a timer was skipped. The handler runs in a timer of its own, and so on the next canary first.
     private func report(skippedTimer place: EffectID.Place, _ error: LockstepError) {
-        guard let timer = system.withEffects({ $0.timers.take(place) }), !timer.reportsFailure else { return }
+        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        guard !timer.isOfRuntime else {
+            // The timer for the inquiries must continue.
+            if timer.period != nil { system.withEffects { $0.timers.putBack(timer, at: place) } }
+            return
+        }
         let failure = PlacedOutcome(place: place, outcome: EncodedOutcome(reason: error.message, code: error.code))
-        var message = CallArguments()
-        message.begin(CallHeader(.call, method: RuntimeMethod.completion, stamp: timer.due.nanoseconds))
-        message.add(encodedBytes: WireWriter.bytes(ofPlain: failure))
-        system.withEffects { $0.timers.putBack(Timers.Timer(due: timer.due, call: message.bytes), at: place) }
+        effects.runLater(.missedOutcome(failure), at: place)
     }
 
     /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:
@@ -110,8 +127,8 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
             reply?.succeed(WireWriter.bytes(ofPlain: outcomes))
         case .session:
             switch try? header.content(of: payload) as SessionRecord {
-            case .due(let key, let heard): _ = system.withEffects { $0.sessions.expire(key, heard: heard) }
-            case .close(let key): _ = system.withEffects { $0.sessions.close(key) }
+            case .due(let key, let heard): end(key) { $0.expire(key, heard: heard) }
+            case .close(let key): end(key) { $0.close(key) }
             default: break
             }
         case .clientCall:
@@ -121,8 +138,18 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         }
     }
 
+    /// Ends a session, and lets the actor hear of that later. `remove` returns false if the session does not end.
+    private func end(_ session: SessionKey, by remove: (inout ClientSessions) -> Bool) {
+        // The actor has never seen a session that stands for another caller.
+        let isKnown = system.withEffects { $0.sessions.callers[session] == nil }
+        guard system.withEffects({ remove(&$0.sessions) }), isKnown, Actor.self is any ClientAware.Type else { return }
+        // The update that has opened the session has set no timer.
+        effects.runLater(.missedEnd(session), at: EffectID.Place(version: session.opened, index: 0))
+    }
+
     private func skip(timer place: EffectID.Place, on actor: isolated Actor) {
-        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        let now = system.timeOfLastUpdate
+        guard let timer = system.withEffects({ $0.timers.fire(place, at: now) }) else { return }
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
             runIfOfProtocol(header.method, header.arguments(in: payload), on: actor)
@@ -139,7 +166,7 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst() else { return }
             if let last, place <= last { return }
-            if method == RuntimeMethod.completion { return effects.noteCompletion(arguments, on: actor) }
+            if method == RuntimeMethod.notice { return effects.receive(notice: arguments, on: actor) }
             runIfOfProtocol(method, arguments, on: actor)
         }
     }
@@ -157,7 +184,11 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         LockstepError(.notExecuted, "A replica was lost while it ran a message of the client's session.")
     }
 
-    private static func skipped(_ method: String) -> LockstepError {
+}
+
+extension LockstepError {
+    /// Returns the error of a call that is skipped.
+    static func skipped(_ method: String) -> LockstepError {
         LockstepError(
             .replicaCrashed,
             """

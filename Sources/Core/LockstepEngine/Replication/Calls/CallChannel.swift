@@ -78,7 +78,14 @@ package final class CallChannel: Sendable {
     func refuseGrowth(because refusal: GrowthRefusal?) {
         let allowed = Set(
             schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.flatMap(\.numbers))
-        queue.changeAdmission { $0.growth = refusal.map { ($0.error, $0.allowsRemovals ? allowed : []) } }
+        // A shard's own methods run the timers of its keys, which have a limit for each key and often free memory.
+        let ofShard = schema.methods.filter { $0.name.hasPrefix("lockstep.") }.map(\.number)
+        queue.changeAdmission { admission in
+            admission.growth = refusal.map { ($0.error, $0.allowsRemovals ? allowed : []) }
+            admission.methodsOfTimers = admission.growth.map {
+                $0.allowed.union($0.refusal.isDiskNearlyFull ? [] : ofShard)
+            }
+        }
     }
 
     /// The actor's type name, for messages.

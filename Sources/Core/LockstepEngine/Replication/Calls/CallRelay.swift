@@ -90,7 +90,7 @@ enum CallRelay {
     ) throws -> CallChannel {
         guard let type else { return try registry.channel(to: group) }
         let channel = try registry.channel(to: group, of: type)
-        try channel.queue.checkDiskSpace(for: message)
+        try channel.queue.checkRoom(for: message)
         return channel
     }
 

@@ -298,7 +298,7 @@ struct CatalogueEntry: Codable, Sendable {
     private func mayRecover(in view: ClusterView) -> Bool {
         guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
         return missing(in: view).allSatisfy(durable.isExcused) && hosts.keys.allSatisfy(durable.hasOffered)
-            && durable.awaitedLogs.isEmpty
+            && durable.awaitedLogs.isEmpty && durable.loadProblem == nil
     }
 
     /// Returns the holder set that a durable group should have; nil if too few replicas have the state.

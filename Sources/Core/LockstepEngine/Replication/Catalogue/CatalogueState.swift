@@ -579,7 +579,7 @@ package struct CatalogueState: Codable, Sendable {
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
-            canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
+            canary: entry.canary(among: members), builds: Set(hosts.map(\.build)),
             history: entry.history,
             term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware),
             skipped: entry.durable?.skipped ?? [], schemas: releases.map(\.schema), recoveryTime: entry.recoveryTime
@@ -624,8 +624,8 @@ package struct GroupPart: Sendable {
     var change: GroupView?
     /// The replica that runs each update before the others, nil if there is none.
     let canary: Canary?
-    /// True if the replicas run different builds of the actor.
-    let mixesBuilds: Bool
+    /// The builds that the replicas run.
+    let builds: Set<UInt64>
     /// The group's history; nil if a durable group continues the history of its log.
     var history: HistoryID?
     /// The term of a durable group.
@@ -638,6 +638,17 @@ package struct GroupPart: Sendable {
     var schemas: [ActorSchema] = []
     /// The time at which a durable group has begun within this view; nil if it has begun earlier, or with the view.
     var recoveryTime: Timestamp?
+
+    /// The place of the replica that runs the timers and the effects; nil if no replica sends. The shards of an actor take the senders in
+    /// turn, so that the members share that work.
+    var performer: Int? {
+        let senders = Array(layout.senders)
+        guard !senders.isEmpty, schemas.allSatisfy({ $0.keyedMaps != nil }) else { return senders.first }
+        return senders[groupNumber % senders.count]
+    }
+
+    /// True if the replicas run different builds of the actor.
+    var mixesBuilds: Bool { builds.count > 1 }
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

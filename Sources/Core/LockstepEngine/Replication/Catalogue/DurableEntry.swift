@@ -15,18 +15,28 @@ struct DataDirectory: Codable, Sendable {
     /// The member's `failureTimeout` in nanoseconds, which bounds its leases.
     let leaseTime: Int64
     let lastSet: HolderSet?
-    var skips = LogSkips()
+    /// The end of the log; nil if the member's build must not load that log.
+    var loadableEnd: LogPosition?
     /// True if another release has hosted the group in this directory, and no verdict has followed that upgrade.
     var wasUpgraded = false
 }
 
 /// A member's answer in a recovery, given after it has promised the new term.
 package struct LogOffer: Codable, Sendable {
+    /// A reason why a member cannot load its replica from its own log.
+    enum Obstacle: Codable, Equatable {
+        /// Only another build has run some updates after the last snapshot.
+        case otherRelease
+        /// The member has crashed in an entry after the last snapshot.
+        case crash(LogEntryID)
+    }
+
     let vote: Vote
     let end: LogPosition
     let isDamaged: Bool
     let acceptsLoss: Bool
     var skips = LogSkips()
+    var obstacle: Obstacle?
     /// See ``StoredGroup/betterBackups``.
     var betterBackups: [String]?
     /// See ``StoredGroup/snapshotVerdict``.
@@ -47,7 +57,8 @@ extension DataDirectory {
             expected: rules.contains(.directories) ? configuration.expecting : 1,
             shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
             lastSet: vote.sets.last,
-            skips: history.skips, wasUpgraded: log.isNewRelease || history.stored.wasUpgraded)
+            loadableEnd: history.mayBeLoaded(by: log.build) ? history.end : nil,
+            wasUpgraded: log.isNewRelease || history.stored.wasUpgraded)
     }
 }
 
@@ -298,6 +309,14 @@ package struct DurableEntry: Codable, Sendable {
         return Set(awaited.map { present.contains($0) ? "\($1) (damaged)" : $1 }).sorted()
     }
 
+    /// Returns true if the group runs, or if a host can load a log that reaches a position.
+    package func hasState(upTo end: LogPosition) -> Bool {
+        stage != .recovering || hosts.values.contains { $0.directory.loadableEnd.map { $0 >= end } == true }
+    }
+
+    /// The reason why no member can load the longest log of a recovery, as readable text; nil if one can.
+    var loadProblem: String? { stage == .recovering ? LogChoice(among: offers).problem : nil }
+
     private static func describe(lacking count: Int) -> [String] {
         count > 0 ? ["\(count) more of the expected nodes"] : []
     }
@@ -317,9 +336,9 @@ package struct DurableEntry: Codable, Sendable {
         let lastLoggedTerm = end?.term ?? 0
         let firstHolderTerm = vote.sets.first?.id.term ?? .max
         needsNewHistory = acceptsLoss || lastLoggedTerm < firstHolderTerm
-        skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
-        let longest = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }
-        let best = chooseByVerdict(among: longest)
+        let choice = LogChoice(among: offers)
+        skipped = choice.skipped
+        let best = chooseByVerdict(among: choice.loadable)
         let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
         return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
     }
@@ -429,7 +448,7 @@ package struct DurableEntry: Codable, Sendable {
     /// The reason why calls wait, as readable text; nil if they do not.
     var suspension: String? {
         let awaited = awaited
-        guard !awaited.isEmpty else { return stage == .catchingUp ? "its replicas catch up" : nil }
+        guard !awaited.isEmpty else { return stage == .catchingUp ? "its replicas catch up" : loadProblem }
         let names = awaited.joined(separator: ", ")
         // The holders of the last set are members, so the operator has no node to start.
         if hasQuorumOfHolders, !awaitedVoters.isEmpty {

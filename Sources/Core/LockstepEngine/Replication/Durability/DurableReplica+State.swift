@@ -10,7 +10,7 @@ extension DurableReplica {
         let loader = beginSession()
         open = LogRecord(after: reader.history.end)
         log.dropReceivedFiles()
-        if skipped != reader.history.stored.skipped {
+        if skipped != reader.history.stored.skipped || log.build != reader.history.stored.build {
             // Queued before the first entry of the term.
             log.node.apply((log.group.name, { [log] in log.adopt(&$0, skipping: skipped) }), in: loader.session)
         }
@@ -48,6 +48,7 @@ extension DurableReplica {
                 let reader = log.sharingReader
                 try loader.onPoller { replica, done in
                     replica.open = LogRecord(after: reader.history.end)
+                    replica.sharedAfter = reader.history.end.version
                     replica.ordered = snapshot.executed
                     done(nil)
                 }
@@ -73,11 +74,12 @@ extension DurableReplica {
         let awaitsSnapshot = isLive && owesSnapshot
         guard let session, !awaitsSnapshot else { return body(.failure(StateInterruption.isNotReady)) }
         flush()
-        let state = ReplicaSnapshot.State.logged { [log, isLive, requiredVerdict, end = open.end] request, open in
+        let state = ReplicaSnapshot.State.logged {
+            [log, isLive, requiredVerdict, sharedAfter, end = open.end] request, open in
             // The session has ended, or the disk has failed and ends the node. The receiver asks another member.
             guard (try? session.wait()) != nil else { throw StateInterruption.isNotReady }
             do {
-                try log.send(upTo: end, for: request, requiring: requiredVerdict, to: open)
+                try log.send(upTo: end, for: request, requiring: requiredVerdict, sharedAfter: sharedAfter, to: open)
             } catch let error as LogError {
                 // Only a live replica can replace its last snapshot. The next start offers the log as damaged.
                 if log.isSuspect, !isLive { log.node.fail(LockstepError(error)) }
@@ -96,17 +98,28 @@ extension DurableReplica {
         snapshotIfDue()
     }
 
-    /// True if a replay of the log after the last snapshot could give another state: that log may hold the update that made the replicas
-    /// differ, or restored updates that the next release must not run.
-    var owesSnapshot: Bool {
-        let lacksVerdict = requiredVerdict != nil && snapshotVerdict != requiredVerdict
-        return lacksVerdict || log.awaitsOwnRelease.load(ordering: .relaxed)
+    /// True if a replay of the log after the last snapshot could run the update that made the replicas differ.
+    var owesSnapshot: Bool { requiredVerdict != nil && snapshotVerdict != requiredVerdict }
+
+    package func retire(then done: @escaping @Sendable () -> Void) {
+        guard session != nil, isLoaded, !isFenced else { return done() }
+        runAhead()
+        guard applied.version > log.reader.history.snapshotVersion else { return done() }
+        isRetiring = true
+        let reply = PendingReply()
+        reply.whenAnswered(done)
+        requestSnapshot(reply, whole: false)
     }
 
     /// Begins a snapshot if one is due or asked for, and none is being written.
     func snapshotIfDue() {
-        guard let session, isLive, snapshotInProgress == nil else { return }
-        let isDue = !snapshotRequests.isEmpty || owesSnapshot || log.isSnapshotDue(at: applied.index)
+        guard let session, isLoaded, snapshotInProgress == nil else { return }
+        let wanted = log.wantedVersion.load(ordering: .relaxed)
+        // The held entries cannot be committed without the member that waits for this snapshot.
+        if wanted > applied.version, lacksHolders { runAhead() }
+        let isWanted = wanted > 0 && wanted <= applied.version && session.loadProgress.withLock { $0 == nil }
+        guard isLive || isWanted || isRetiring else { return }
+        let isDue = isWanted || !snapshotRequests.isEmpty || owesSnapshot || log.isSnapshotDue(at: applied.index)
         guard isDue || log.wantsWeighing.load(ordering: .relaxed) else { return }
         snapshotInProgress = exchange(&snapshotRequests, with: [])
         let cause = isDue ? exchange(&nextSnapshot, with: .due) : .freeingSpace
@@ -119,7 +132,9 @@ extension DurableReplica {
                     guard !session.hasEnded else { return }
                     // Also after a failure, which is logged: another attempt would fail too.
                     replica.snapshotVerdict = verdict
-                    log.awaitsOwnRelease.store(false, ordering: .relaxed)
+                    if isWanted {
+                        _ = log.wantedVersion.compareExchange(expected: wanted, desired: 0, ordering: .relaxed)
+                    }
                     for reply in replica.snapshotInProgress.take() ?? [] {
                         if let failure { reply.fail(failure) } else { reply.succeed(applied.version) }
                     }
@@ -259,7 +274,11 @@ private struct Loader: Sendable {
                 "it has changed since the start. \(reason) Start again")
         }
         try replay(reader, from: snapshot.position.index, progress)
-        log.crashNote?.remove()
+        log.forgetCrash()
+        // Only a skip that a snapshot covers can make room for a further skip.
+        if skipped.contains(where: { $0.index > snapshot.position.index }) {
+            log.requestSnapshot(ofVersion: end.version)
+        }
         if reader.history.needsScrub == true { try session.wait { $0.needsScrub = nil } }
         log.planSnapshot(countingLog: true)
         try noteLoaded(reader.history, executed: executed)

@@ -51,6 +51,13 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     /// The verdict that kept this replica or its source, and the verdict after which its last snapshot was taken.
     private(set) var requiredVerdict: VerdictID?
     var snapshotVerdict: VerdictID?
+    /// The builds of the replicas, and the version after which exactly these builds have been replicas.
+    private var builds: Set<UInt64> = []
+    var sharedAfter: UInt64 = 0
+    /// True while too few replicas have the state for a holder set.
+    private(set) var lacksHolders = false
+    /// True if the node has left, and the replica stays only to write its last snapshot.
+    var isRetiring = false
 
     /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the
     /// senders wait.
@@ -118,6 +125,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     }
 
     package var isLive: Bool { if case .live = stage { true } else { false } }
+
+    var isLoaded: Bool { if case .loading = stage { false } else { true } }
 
     package var load: GroupStatus.Load? { session?.loadProgress.withLock { $0?.status } }
 
@@ -216,7 +225,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     }
 
     /// True if the mirror may have been promoted. Entries are still logged and committed, and nothing runs.
-    private var isFenced: Bool { log.node.fence?.isOpen == false }
+    var isFenced: Bool { log.node.fence?.isOpen == false }
 
     private var fenceRefusal: LockstepError? { isFenced ? log.node.fence?.refusal.withLock(\.self) : nil }
 
@@ -246,6 +255,28 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         }
         log.applied.store(applied.index, ordering: .relaxed)
         return true
+    }
+
+    /// Runs all held entries, committed or not, so that a snapshot can cover the whole log. As after a load, no task and no other
+    /// member sees their results until they are committed.
+    func runAhead() {
+        flush()
+        guard let session, isLoaded, applied != open.end else { return }
+        failCallers(.undelivered, queries: .unanswered)
+        let executed: [UInt64] = if case .loaded(let executed) = stage { executed } else { [] }
+        runner.command { $0?.log.resumeReplay(executed: executed) }
+        stage = .loaded(executed: [])
+        catchUpEnd = nil
+        applied = open.end
+        for step in exchange(&steps, with: []) {
+            session.heldBytes.subtract(step.bytes, ordering: .relaxed)
+            switch step {
+            case .record(let record, _): runner.command { $0?.log.run(record, [], within: nil) }
+            case .message(let message, _): runner.command { $0?.replica.execute(message) }
+            case .call, .runsEffects: steps.append(step)
+            case .queries: break
+            }
+        }
     }
 
     /// Runs one slice of the entries that the other members have run while this replica was loaded. Returns false if it
@@ -427,6 +458,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         takesAll = false
+        if exchange(&builds, with: part.builds) != part.builds { sharedAfter = open.end.version }
         if part.sources.count == part.members.count { log.releaseEntries() }
         ordered = part.members.map { _ in 0 }
         open = LogRecord(after: open.end, term: part.term)
@@ -447,6 +479,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     package func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member]) {
         voter.follow(entry, in: view)
         voter.planDrop(entry, isReplica: replicas.contains { $0.incarnation == view.me.incarnation })
+        lacksHolders = entry.stage == .catchingUp
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
@@ -469,7 +502,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     }
 
     package func unload() {
-        guard session.take() != nil else { return }
+        guard !isRetiring, session.take() != nil else { return }
         log.endSession()
         flush()
         failCallers(.undelivered, queries: .unanswered)
@@ -480,6 +513,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             reply.fail(LockstepError.unanswered)
         }
         stage = .loading
+        builds = []
+        log.wantedVersion.store(0, ordering: .relaxed)
         steps = []
         committed = 0
         keysMarkedUpTo = 0
@@ -492,5 +527,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         actorEffects.stopEffects()
     }
 
-    package func close() { (runner as? any BufferedReplica)?.close() }
+    package func close() {
+        if exchange(&isRetiring, with: false) { unload() }
+        (runner as? any BufferedReplica)?.close()
+    }
 }

@@ -91,7 +91,7 @@ final class DurableVoter {
                     LogOffer(
                         vote: stored.vote, end: history.end, isDamaged: isDamaged,
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
-                        skips: history.skips, betterBackups: stored.betterBackups,
+                        skips: history.skips, obstacle: log.obstacle(in: history), betterBackups: stored.betterBackups,
                         snapshotVerdict: stored.snapshotVerdict, time: clock?.present),
                     term: vote.term))
         }

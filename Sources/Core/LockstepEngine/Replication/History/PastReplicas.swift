@@ -94,8 +94,11 @@ package final class PastReplicas: Sendable {
         // A query that is asked again after its deadline goes on from here.
         defer { worker.replicas.append((replica, reached)) }
         if reached.take() != point {
+            let lastForeignVersion = reader.history.lastVersion(foreignTo: log.build)
             try reader.forEachRecord(from: replica.position.index, upTo: point) { record in
                 guard !query.reply.isAnswered else { throw CancellationError() }
+                let isForeign = replica.position.version < min(lastForeignVersion, record.end.version)
+                if isForeign { throw LockstepError.ofOtherRelease(actor.group, upTo: lastForeignVersion) }
                 try memory.check()
                 try replica.run(record)
             }
@@ -141,5 +144,16 @@ package final class PastReplicas: Sendable {
             idle.thread.command { _ in idle.dropReplicas() }
             return idle.thread.end()
         }
+    }
+}
+
+extension LockstepError {
+    fileprivate static func ofOtherRelease(_ group: GroupID, upTo version: UInt64) -> LockstepError {
+        LockstepError(
+            .historyUnavailable,
+            """
+            Another release has run the updates of "\(group)" up to version \(version), and this release may give them other \
+            results. Ask for a later point, or restore a backup and start the release of that time.
+            """)
     }
 }

@@ -70,8 +70,8 @@ extension CallHeader {
         _ body: (_ method: UInt32, _ arguments: UnsafeRawBufferPointer) throws(Failure) -> Void
     ) throws(Failure) {
         try CallList.forEach(of: method, in: arguments(in: payload)) { method, arguments throws(Failure) in
-            let isCompletion = method == RuntimeMethod.completion && (kind == .forwarded || kind == .timer)
-            if !isCompletion { try body(method, arguments) }
+            let isNotice = method == RuntimeMethod.notice && (kind == .forwarded || kind == .timer)
+            if !isNotice { try body(method, arguments) }
         }
     }
 

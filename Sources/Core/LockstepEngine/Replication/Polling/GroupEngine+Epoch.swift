@@ -54,7 +54,7 @@ extension GroupEngine {
             }
         }
         queue.open(ring, in: view, part)
-        setRunsEffects(part.layout.senders.first == part.layout.me)
+        setRunsEffects(part.performer == part.layout.me)
         serveEarly()
     }
 
@@ -169,7 +169,10 @@ extension GroupEngine {
     var sources: [ClusterView.Member] { active?.value.part.sources ?? [] }
 
     /// True if the replica takes part in a view with its state.
-    package var hasState: Bool { active != nil && backlog == nil && !hasFailed }
+    package var hasState: Bool { active != nil && isWhole }
+
+    /// True if the replica lacks no state, in a view or between two views.
+    var isWhole: Bool { backlog == nil && !hasFailed }
 
     /// Receives the state of a replica with its position, or nil if the replica has none to give.
     typealias StateRequest = @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void

@@ -179,7 +179,7 @@ extension PollerLoop {
             copiesMessages: true,
             members: view.members,
             unavailableMethods: UnavailableMethods(), level: 1, isWhole: catalogue.isWhole,
-            sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil, mixesBuilds: false
+            sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil, builds: []
         )
     }
 

@@ -607,6 +607,16 @@ package final class PollerLoop {
         answerLeaveWaiters()
     }
 
+    /// Ends every group because the node has left in good order, and lets the durable replicas write their last snapshots.
+    func retire(because error: LockstepError) {
+        guard failure == nil else { return }
+        deliverTheRest()
+        for engine in groupTable.value.engines.compactMap(\.self) where engine.value.isWhole {
+            if let durable = engine.value.durable { durable.retire(then: poller.retained.beginCapture()) }
+        }
+        fail(error, deliversTheRest: false)
+    }
+
     private func deliverTheRest() {
         // The first turn delivers the stable messages; further turns deliver the messages that other members are about
         // to finish. The turns are few, because a sender may never stop.

@@ -154,9 +154,10 @@ extension Pollers {
     /// - Parameter hasAccepted: True if this node has accepted a successor of its view.
     package func end(_ exclusion: Exclusion, because error: LockstepError, hasAccepted: Bool) {
         // An excluded member delivers nothing more: only the others know the trims.
-        guard exclusion != .left, !error.isFinal else {
-            return runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
+        guard exclusion != .left else {
+            return runInOrder({ $0.retire(because: error) }, then: retained.beginCapture())
         }
+        guard !error.isFinal else { return runInOrder { $0.fail(error, deliversTheRest: false) } }
         let leaveCopies: @Sendable (PollerLoop) -> Void = { loop in
             loop.leaveCopies(
                 andFail: error, isLastView: !hasAccepted && exclusion == .abandoned(view: loop.view.number))

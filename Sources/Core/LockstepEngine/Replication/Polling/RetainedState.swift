@@ -56,8 +56,8 @@ package final class RetainedState: Sendable {
     }
 
     /// Returns when all copies of an incarnation are captured, or at a deadline. A replica that is stuck leaves no copy.
-    package func waitForCaptures(until deadline: Int64) async {
-        while state.withLock({ $0.capturesLeft > 0 }), now() < deadline {
+    package func waitForCaptures(until deadline: Int64, unless isInVain: () -> Bool = { false }) async {
+        while state.withLock({ $0.capturesLeft > 0 }), now() < deadline, !isInVain() {
             guard await sleepUnlessCancelled(for: .milliseconds(1)) else { return }
         }
     }

@@ -9,12 +9,14 @@ extension SendQueue {
 
     var admission: Admission { state.withLock { $0.unavailableMethods.admission } }
 
-    /// Throws if a timer, or the calls of another group, have to wait until the disks have room.
-    func checkDiskSpace(for message: CallArguments) throws {
+    /// Throws if a timer has to wait until the memory or the disks have room, or the calls of another group until the disks have.
+    func checkRoom(for message: CallArguments) throws {
         let admission = admission
-        guard let allowed = admission.methodsAtFullDisk, let refusal = admission.growth?.refusal else { return }
+        guard let refusal = admission.growth?.refusal else { return }
         try message.withBytes { bytes in
-            guard let header = CallHeader(bytes), header.kind == .timer || header.kind == .forwarded else { return }
+            guard let header = CallHeader(bytes), header.kind == .timer || header.kind == .forwarded,
+                let allowed = header.kind == .timer ? admission.methodsOfTimers : admission.methodsAtFullDisk
+            else { return }
             try header.forEachCall(in: bytes) { method, _ in if !allowed.contains(method) { throw refusal } }
         }
     }

@@ -18,6 +18,9 @@ protocol LogRunner: AnyObject {
     /// - Returns: A closure that decodes the state on any thread. Its result puts that state in place, on the actor's thread.
     func beginReplay(from state: LoggedState) throws -> @Sendable () throws -> @Sendable () -> Void
 
+    /// Hides the next records from tasks and other members, as in a replay. `executed` is as in ``endReplay(executed:)``.
+    func resumeReplay(executed: [UInt64])
+
     /// Ends a replay. `executed` counts the messages of each replica in the present view.
     func endReplay(executed: [UInt64])
 }

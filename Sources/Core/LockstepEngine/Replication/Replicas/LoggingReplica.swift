@@ -40,6 +40,9 @@ package protocol LoggingReplica: StatefulReplica {
     /// Answers a reply with the version of a snapshot that has not begun yet.
     func requestSnapshot(_ reply: PendingReply, whole: Bool)
 
+    /// Writes a snapshot of the whole log, because the node has left. The next release then has no update to run. `done` must not block.
+    func retire(then done: @escaping @Sendable () -> Void)
+
     /// Fails the callers of all held updates and queries. The updates may still run.
     func failCallers(_ unknown: LockstepError, queries error: LockstepError)
 

@@ -6,8 +6,12 @@ package struct LogRequest: Codable, Sendable {
     /// The index of its oldest snapshot: entries before that are of no use to it.
     let firstSnapshot: UInt64
     var skips = LogSkips()
+    /// The position of its last snapshot.
+    var lastSnapshot = LogPosition()
+    /// The version up to which the member's build must not run the updates of its own log.
+    var lastForeignVersion: UInt64 = 0
     /// The entry in which the member has crashed.
-    var poison: LogEntryID?
+    var poison: Poison?
     /// The history that the member wants, if it has to begin anew with a snapshot.
     var retention = GroupOptions.SnapshotPolicy.Retention.snapshots(1)
     /// True once the member has asked all others in vain. Until then, a source refuses if it lacks a part of that history.
@@ -25,7 +29,7 @@ package struct LogRequest: Codable, Sendable {
     /// The identities of the database files that earlier transfers have left with the member.
     var receivedFiles: Set<UInt64>?
     /// The build ID of the member's program.
-    var build: UInt64?
+    var build: UInt64 = 0
 }
 
 /// Everything that another replica needs to go on from where this one is.

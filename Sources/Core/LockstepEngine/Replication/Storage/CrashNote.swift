@@ -38,9 +38,9 @@ package final class CrashNote: Sendable {
             try? disk.open(name, forWriting: false, isDirect: false).read(into: $0, at: 0)
         }
         guard count == MemoryLayout.size(ofValue: note) else { return nil }
-        return (LogEntryID(term: note.term, index: note.index), note.build == build)
+        return (LogEntryID(term: note.term, index: note.index, call: note.call), note.build == build)
     }
 
-    // Usually there is no note. A note that stays can only make a later start fail with an error that names the file.
+    // Usually there is no note. A note that stays is ignored once the entry is skipped or in a snapshot.
     package func remove() { try? disk.remove(name) }
 }

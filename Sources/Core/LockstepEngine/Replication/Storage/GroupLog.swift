@@ -25,14 +25,12 @@ package final class GroupLog: Sendable {
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool
     package let crashNote: CrashNote?
-    /// The entry in which this build has crashed, if loading the log at the start would run it again.
-    package let poison: Poison?
     let policy: GroupOptions.SnapshotPolicy
     let weighing = Mutex(Weighing())
     /// True if the replica should hand its state to ``weigh(_:at:writeSnapshot:)``.
     let wantsWeighing = Atomic(false)
-    /// True until the replica has tried to write the snapshot that ends ``StoredGroup/awaitsOwnRelease``.
-    let awaitsOwnRelease: Atomic<Bool>
+    /// The least version of a snapshot that the replica should write as soon as it can; 0 if there is no such snapshot.
+    let wantedVersion = Atomic<UInt64>(0)
     private let state: Mutex<State>
 
     /// The least nanoseconds before an early snapshot, and that pause as a multiple of the last encoding of the state in memory.
@@ -43,6 +41,7 @@ package final class GroupLog: Sendable {
         /// The intact part of a damaged history. The files stay as they are until the group goes on from it.
         var intact: HistoryReader?
         var session: LogSession?
+        var poison: Poison?
         /// The index of the last snapshot, the size of the node's log at that point, and the time at which the next one is due.
         var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
         /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
@@ -71,17 +70,17 @@ package final class GroupLog: Sendable {
         let stored = reader.history.stored
         try stored.checkSchema(of: group, in: node.store.disk.path)
         self.build = build
-        awaitsOwnRelease = Atomic(stored.awaitsOwnRelease == true)
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
         let former = isNewRelease ? stored.schema : nil
         formerSchema = former
         var release = former.map { ReleaseCheck(CallCheck(schema, after: [$0]), of: group, against: stored) }
-        let damage = try release?.verify(&reader, decode: decode) ?? reader.verify()
+        let damage = try release?.verify(&reader, for: build, decode: decode) ?? reader.verify()
         crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
-        if let crash = crashNote?.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) {
-            poison = try Poison(in: reader) { LogEntryID(before: $0) == crash.entry }
-        } else {
-            poison = nil
+        let poison = try crashNote.flatMap { try Poison(notedIn: $0, of: reader) }
+        if let poison {
+            node.logger.error(
+                "this node has crashed in an update, and does not run it again",
+                metadata: ["group": "\(group)", "version": "\(poison.version)", "in": "\(poison.method)"])
         }
         if !damage.isEmpty || reader.history.isDamaged {
             let reason = damage.first?.description ?? "Batches are missing at the end of the log."
@@ -91,7 +90,7 @@ package final class GroupLog: Sendable {
         }
         let verified = reader.history
         signer = try signing?.signer(of: group, resuming: &reader, in: node.store)
-        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader))
+        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader, poison: poison))
     }
 
     deinit { node.replaceSnapshotCost(state.withLock(\.snapshotCost), by: nil) }
@@ -154,6 +153,42 @@ package final class GroupLog: Sendable {
         try node.wait(for: (group.name, { [policy] in $0.keep(policy.retention, and: window) }))
     }
 
+    // MARK: - Entries that this build must not run
+
+    /// The entry in which this build has crashed, until the replica has been loaded without running that entry.
+    var poison: Poison? { state.withLock(\.poison) }
+
+    func forgetCrash() {
+        crashNote?.remove()
+        state.withLock { $0.poison = nil }
+    }
+
+    /// Returns the reason why the replica cannot be loaded from a history of this log; nil if it can.
+    func obstacle(in history: GroupHistory) -> LogOffer.Obstacle? {
+        guard history.mayBeLoaded(by: build) else { return .otherRelease }
+        return poison.flatMap { history.skips.avoids($0.entry) ? nil : .crash($0.entry) }
+    }
+
+    /// True if another release has left updates that this build must not run, in this group or in another group of the directory.
+    ///
+    /// Hosting a group raises its level. If only some groups refused this release, neither release could start afterwards.
+    package var needsStateOfOtherRelease: Bool {
+        let history = reader.history
+        guard history.mayBeLoaded(by: build) else { return true }
+        let previous = history.stored.build
+        guard BuildID.differ(previous, build) else { return false }
+        let manifest = node.store.manifest
+        return manifest.groups.values.contains {
+            $0.end.version > $0.snapshotVersion && $0.stored.build == previous && manifest.holds($0)
+        }
+    }
+
+    /// Lets the replica write a snapshot of at least a version.
+    func requestSnapshot(ofVersion version: UInt64) {
+        wantedVersion.max(version, ordering: .relaxed)
+        session?.wake()
+    }
+
     // MARK: - Sessions
 
     var session: LogSession? { state.withLock(\.session) }
@@ -182,7 +217,11 @@ package final class GroupLog: Sendable {
     /// these skips.
     func adopt(_ history: inout GroupHistory, skipping skipped: Set<LogEntryID>) {
         var stored = history.stored
-        if !stored.skipped.isSubset(of: skipped) {
+        let dropped = stored.skipped.subtracting(skipped)
+        let remembered = skipped.firstRememberedIndex
+        // A query of the past must not run an update whose skip is forgotten.
+        if dropped.contains(where: { $0.index < remembered }) { stored.lastForeignVersion = history.snapshotVersion }
+        if dropped.contains(where: { $0.index >= remembered }) {
             node.logger.warning(
                 "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
         }
@@ -361,7 +400,6 @@ package final class GroupLog: Sendable {
         let add: @Sendable (inout GroupHistory) -> Void = { history in
             history.add(file.snapshot)
             history.add(notes)
-            if history.stored.awaitsOwnRelease == true { history.stored.awaitsOwnRelease = nil }
             history.keep(retention, and: window, andEntriesAfter: held)
             if let verdict { history.stored.snapshotVerdict = verdict }
         }

@@ -42,16 +42,13 @@ private struct LogSender: Codable {
     /// The sender's release, if the receiver runs another release.
     let release: StoredGroup.FormerRelease?
     let formerDeletionTime: Int64?
-    let awaitsOwnRelease: Bool?
+    /// The version up to which the receiver must not run the updates of the sender's log.
+    let lastForeignVersion: UInt64
 
     /// Marks a history as continuing the sender's history.
     func pass(to history: inout GroupHistory, of log: GroupLog) {
         log.adopt(&history, skipping: skipped)
         if let formerDeletionTime { history.stored.formerDeletionTime = formerDeletionTime }
-        if awaitsOwnRelease == true {
-            history.stored.awaitsOwnRelease = true
-            log.awaitsOwnRelease.store(true, ordering: .relaxed)
-        }
         // Only the sender knows which releases have written the entries that the receiver has missed.
         if let release {
             history.stored.succeed(release, after: formerReleases ?? [])
@@ -70,7 +67,9 @@ extension GroupLog {
         let history = reader.history
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
-            skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
+            skips: history.skips, lastSnapshot: history.snapshots.last?.position ?? LogPosition(),
+            lastForeignVersion: history.lastVersion(foreignTo: build), poison: poison, retention: policy.retention,
+            acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             keptBytes: node.diskWatch.budget?.history,
             isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
@@ -98,9 +97,11 @@ extension GroupLog {
 
     /// Sends another member the history up to a position that is durable here. It blocks.
     ///
-    /// - Parameter verdict: The mark without which the receiver's own snapshots may be wrong.
+    /// - Parameters:
+    ///   - verdict: The mark without which the receiver's own snapshots may be wrong.
+    ///   - sharedAfter: The version after which all builds of the present replicas run the updates side by side.
     func send(
-        upTo end: LogPosition, for request: LogRequest, requiring verdict: VerdictID?,
+        upTo end: LogPosition, for request: LogRequest, requiring verdict: VerdictID?, sharedAfter: UInt64,
         to open: (_ bytes: Int) throws -> OutgoingState
     ) throws {
         holdEntries(after: end.index)
@@ -116,10 +117,11 @@ extension GroupLog {
             node.rules.contains(.voidBeyondTrim)
             ? history.outline.commonPrefix(with: request.outline) : request.outline.end.index
         let skips = history.skips
-        // The receiver has run an entry that the group skips, or has crashed in one that a snapshot spares it.
+        let foreign = max(history.lastVersion(foreignTo: build), BuildID.differ(build, request.build) ? sharedAfter : 0)
+        let barred = request.lastBarredVersion(ofFirst: common, skipping: skips.entries)
         let needsSnapshot =
             !request.skips.agrees(with: skips.entries)
-            || request.poison.map { skips.hasRun($0) && !request.skips.avoids($0) } == true
+            || !request.canContinue(from: common, barred: barred, foreign: foreign)
         let mayBeWrong = verdict != nil && request.snapshotVerdict != verdict
         // The receiver's other groups need their share of its disk, and each received byte adds a byte to its reserve.
         let mayFillDisk = request.freeBytes.map { $0 < 2 * (node.diskWatch.budget?.history ?? 0) } ?? false
@@ -137,6 +139,11 @@ extension GroupLog {
         let isEnough =
             !needsSnapshot && !mayBeWrong && common > 0 && common >= max(request.firstSnapshot, firstIndex)
             && (takesAllEntries || history.logBytes(after: common) <= history.bytes(from: snapshots[0]))
+        let leastVersion = min(max(foreign, barred), end.version)
+        guard isEnough || last.position.version >= leastVersion else {
+            requestSnapshot(ofVersion: leastVersion)
+            throw StateInterruption.isNotReady
+        }
         guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
             throw StateInterruption.isNotReady
         }
@@ -160,7 +167,7 @@ extension GroupLog {
                     build: build, skipped: skips.entries, outline: history.outline, verdict: verdict,
                     reusedFiles: Set(reused.map(\.identity)), formerReleases: stored.formerReleases,
                     release: release, formerDeletionTime: stored.formerDeletionTime,
-                    awaitsOwnRelease: stored.awaitsOwnRelease))
+                    lastForeignVersion: leastVersion))
         }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
@@ -180,6 +187,25 @@ extension GroupLog {
     }
 }
 
+extension LogRequest {
+    /// Returns the version up to which the member must not run its own entries: another build has run them, or one has crashed it.
+    ///
+    /// - Parameter common: The number of entries that the member shares with the group. Its further entries are void.
+    fileprivate func lastBarredVersion(ofFirst common: UInt64, skipping skipped: Set<LogEntryID>) -> UInt64 {
+        guard let poison, poison.entry.index <= common, !skipped.covers(poison.entry) else { return lastForeignVersion }
+        return max(lastForeignVersion, poison.version)
+    }
+
+    /// Returns true if the member may load its own snapshot, and run all entries after that snapshot.
+    ///
+    /// - Parameter foreign: The version up to which the member must not run the entries of the sender.
+    fileprivate func canContinue(from common: UInt64, barred: UInt64, foreign: UInt64) -> Bool {
+        let snapshotVersion = lastSnapshot.index <= common ? lastSnapshot.version : 0
+        let commonVersion = outline.end.index == common ? outline.end.version : snapshotVersion
+        return snapshotVersion >= barred && commonVersion >= foreign
+    }
+}
+
 extension LogSession {
     /// Writes the history that another member sends into this log. It blocks.
     ///
@@ -195,9 +221,6 @@ extension LogSession {
         defer { chunks.finish() }
         let sender: LogSender = try chunks.read { try $0.read() }
         try log.checkMarks(against: sender.outline)
-        if sender.awaitsOwnRelease == true, sender.build != log.build {
-            throw LockstepError.awaitsOwnRelease(log.group)
-        }
         var part: LogTransfer = try chunks.read { try $0.read() }
         if let loadedEnd, part.startOfEntries != loadedEnd || sender.skipped != log.reader.history.stored.skipped {
             // The next transfer loads the replica anew.
@@ -305,8 +328,8 @@ extension LogSession {
             history.replace(with: received.snapshots, and: archives, of: sender.outline)
             history.signedHead = received.signedHead
             history.stored.snapshotVerdict = sender.verdict
-
             sender.pass(to: &history, of: log)
+            history.stored.lastForeignVersion = sender.lastForeignVersion
         }
         withExtendedLifetime(files) {}
         return reader.history.bytes(from: reader.history.snapshots[0])

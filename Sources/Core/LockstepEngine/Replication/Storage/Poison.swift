@@ -1,14 +1,11 @@
 import LockstepLog
 
 /// An entry after the last snapshot that crashes the process that runs it.
-package struct Poison: Sendable {
-    package let entry: LogEntryID
+package struct Poison: Sendable, Codable {
+    package private(set) var entry: LogEntryID
     package let version: UInt64
     /// The name of the method in quotes, or a phrase for an entry that calls none.
     package let method: String
-
-    /// The limit of a group's skipped entries, which travel in one message.
-    static let skipsMax = 256
 
     /// Finds an entry that a replica would run when it is loaded, by the position behind it. It blocks.
     init?(in reader: HistoryReader, where matches: (LogPosition) -> Bool) throws {
@@ -26,11 +23,18 @@ package struct Poison: Sendable {
         method = found.method
     }
 
+    /// Finds the entry in which a build has crashed, if loading a history would run that entry again. It blocks.
+    init?(notedIn note: CrashNote, of reader: HistoryReader) throws {
+        guard let crash = note.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) else {
+            return nil
+        }
+        try self.init(in: reader) { LogEntryID(before: $0) == crash.entry.whole }
+        entry = crash.entry
+    }
+
     /// Records in the directory of an ended node that the group's next recovery skips a version. It blocks.
-    ///
-    /// - Parameter isForced: True if the directory needs no note of a crash at that version.
     @discardableResult
-    package static func skip(version: UInt64, of group: String, on disk: any Disk, isForced: Bool) throws -> Poison {
+    package static func skip(version: UInt64, of group: String, on disk: any Disk) throws -> Poison {
         func refusal(_ reason: String) -> LockstepError {
             LockstepError(
                 .invalidConfiguration,
@@ -51,15 +55,11 @@ package struct Poison: Sendable {
         guard let poison = try Poison(in: reader, where: { $0.version == version }) else {
             throw refusal("the log ends at version \(reader.history.end.version). Name the directory of another member")
         }
-        guard isForced || CrashNote(of: group, on: disk)?.read()?.entry == poison.entry else {
-            throw refusal(
-                "this node has not crashed in \(poison.method), whose caller may have its result. Add `--force` if it hangs or exhausts the memory"
-            )
-        }
         let skipped = reader.history.stored.skipped.union([poison.entry])
-        guard skipped.count <= skipsMax else {
+        guard skipped.count <= LogSkips.countMax else {
             throw refusal(
-                "the group has skipped \(skipsMax) updates, which is the limit. Run a build that fixes the method")
+                "the group has \(LogSkips.countMax) skipped updates, which is the limit. Fix the method, and see `lockstep log allow-release`"
+            )
         }
         try store.apply([(group, { @Sendable in $0.stored.skip(only: skipped) })])
         return poison

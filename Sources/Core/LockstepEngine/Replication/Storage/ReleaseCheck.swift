@@ -19,10 +19,9 @@ package struct ReleaseCheck {
     ///
     /// - Parameter decode: Reads a snapshot into an instance that is dropped. A migration that failed only after the recovery had raised
     ///   the group's level would lock both releases out.
-    package mutating func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws
-        -> [LogError]
-    {
-        if stored.awaitsOwnRelease == true { throw LockstepError.awaitsOwnRelease(group) }
+    package mutating func verify(
+        _ reader: inout HistoryReader, for build: UInt64, decode: (LoggedState) throws -> Void
+    ) throws -> [LogError] {
         if let former = stored.schema,
             let difference = schema.difference(fromDisk: former)
         {
@@ -31,11 +30,14 @@ package struct ReleaseCheck {
         try check(level: stored.vote.level)
         let damage = try reader.verify()
         guard let snapshot = reader.history.snapshots.last else { return damage }
-        parts = try LoggedParts(after: snapshot, in: reader)
-        try reader.forEachRecord(from: snapshot.position.index) { record in
-            guard let problem = problem(of: record) else { return }
-            throw refusal(
-                "\(problem), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
+        // Otherwise the state comes from another member, and these entries never run here.
+        if reader.history.mayBeLoaded(by: build) {
+            parts = try LoggedParts(after: snapshot, in: reader)
+            try reader.forEachRecord(from: snapshot.position.index) { record in
+                guard let problem = problem(of: record) else { return }
+                throw refusal(
+                    "\(problem), after the last snapshot; the previous release writes a later one when it stops")
+            }
         }
         var state = try LoggedState(snapshot, in: reader)
         state.callCheck = calls
@@ -103,17 +105,5 @@ package struct ReleaseCheck {
             .schemaMismatch,
             "This release cannot read the log of \"\(group)\": \(reason). Nothing was changed. Run a release that can, or give the group another name."
         )
-    }
-}
-
-extension LockstepError {
-    static func awaitsOwnRelease(_ group: GroupID) -> LockstepError {
-        LockstepError(
-            .incompatible,
-            """
-            "\(group)" was restored to a moment at which another release ran, and this release may give the last updates other results. \
-            Nothing was changed. Start the release of that moment, and then upgrade. If both releases treat those updates alike, you can \
-            instead restore again with --any-release.
-            """)
     }
 }

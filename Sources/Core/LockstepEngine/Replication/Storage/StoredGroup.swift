@@ -75,7 +75,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         set { encodedSchema = newValue.map(EncodedSchema.init) }
     }
     private var encodedSchema: EncodedSchema?
-    /// The build ID of the program that hosted the group last.
+    /// The build ID of the program that hosted the group last; 0 if any build may run its updates.
     var build: UInt64 = 0
     /// True if an operator lets the next recovery go on without the missing holders.
     package var acceptsLoss = false
@@ -90,8 +90,8 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     private var lastUpgrade: Upgrade?
     /// The earlier releases that have written parts of the kept history, oldest first; nil if there are none.
     var formerReleases: [FormerRelease]?
-    /// True from a restore to before an upgrade until the release of that moment has written a snapshot; otherwise nil.
-    package var awaitsOwnRelease: Bool?
+    /// The version up to which only other builds have run the updates. ``build`` must load a snapshot of at least this version.
+    package internal(set) var lastForeignVersion: UInt64 = 0
     /// The time of the last deletion of any group before this history was restored or promoted, in nanoseconds since 1970.
     /// The new cluster has no other record of that deletion.
     package internal(set) var formerDeletionTime: Int64?
@@ -120,7 +120,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade, formerReleases
-        case awaitsOwnRelease, formerDeletionTime
+        case lastForeignVersion, formerDeletionTime
         case encodedSchema = "schema"
     }
 
@@ -139,9 +139,16 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         self.schema = schema
         self.build = build
         guard former.schema != nil, former.build != build else { return }
+        if BuildID.differ(former.build, build) { lastForeignVersion = history.end.version }
         lastUpgrade = Upgrade(verdict: vote.verdict?.id)
         let start = history.snapshots.first?.position.index ?? 0
         succeed(former, after: (formerReleases ?? []).filter { $0.end >= start })
+    }
+
+    /// Lets any build run all updates of the history.
+    package mutating func allowAnyRelease() {
+        build = 0
+        lastForeignVersion = 0
     }
 
     /// Describes the present release for its successor, which takes over at an index and a time.

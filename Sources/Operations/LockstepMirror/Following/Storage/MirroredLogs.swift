@@ -96,16 +96,19 @@ final class MirroredLogs {
 
     /// Keeps a group's metadata: its schema, its vote and the list of its skipped entries.
     ///
-    /// - Returns: False if the group now skips other entries than the mirror's snapshots did. The log is invalid then.
+    /// - Returns: False if the group now skips other entries than the mirror's snapshots did, or if its new release must not run
+    ///   the updates after those snapshots. The log is invalid then.
     func adopt(metadata: [UInt8], of group: String) -> Bool {
         let key = key(of: group)
         if let log = logs[group], !log.isStaged, var history = directory.store.manifest.groups[key] {
             if history.metadata == metadata { return true }
             let formerSkips = history.skips
+            let loadableUpTo = max(history.snapshotVersion, history.stored.lastForeignVersion)
             // `history` is a copy, which gets the new metadata only so that `stored` decodes it.
             history.metadata = metadata
             let hasSnapshot = !history.snapshots.isEmpty
-            if hasSnapshot, !formerSkips.agrees(with: history.stored.skipped) {
+            let wasUpgraded = history.stored.lastForeignVersion > loadableUpTo
+            if hasSnapshot, wasUpgraded || !formerSkips.agrees(with: history.stored.skipped) {
                 invalidate(group)
                 return false
             }
