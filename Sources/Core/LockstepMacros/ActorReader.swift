@@ -191,6 +191,10 @@ extension ActorReader {
             checkLevel(of: variable.attributes.first(named: "Since"))
             return
         }
+        if let mark = variable.attributes.first(named: "Since") {
+            let isOfKey = actor.keyType != nil && !variable.isConstant && !variable.modifiers.isStatic
+            if isOfKey { checkLevel(of: mark) } else { report(.sinceOther(mark)) }
+        }
         for (name, binding) in variable.names {
             if name.text == "context" { actor.namesItsContext = true }
             let reserved = ActorDescription.Reserved(rawValue: name.text)
@@ -226,7 +230,7 @@ extension ActorReader {
         if actor.keyType == nil || variable.isConstant {
             members.properties.append(.element(property))
         } else if variable.problemInKeyedActor(of: binding) == nil {
-            actor.variables.append(ActorVariable(property, binding))
+            actor.variables.append(ActorVariable(property, binding, since: variable.attributes.since))
         }
         propertyCount += 1
     }

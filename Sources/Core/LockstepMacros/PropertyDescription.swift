@@ -19,8 +19,6 @@ struct PropertyDescription {
     let migrations: [MigratedDescription]
     /// The key type of a keyed map, as spelled.
     var keyType: String?
-    /// The names of the variables in the keyed map of actors by key; nil for any other property.
-    var fields: String?
 
     /// The name in snapshots: that of the earliest release.
     var storedName: String { oldName ?? name.withoutBackticks }

@@ -1,12 +1,14 @@
 import SwiftSyntax
 import SwiftSyntaxMacros
 
-/// Marks a method that may be called once the group has reached a level.
+/// Marks a method that may be called, or a variable that keeps its value, once the group has reached a level.
 struct SinceMacro: MarkerMacro {
     static func diagnostic(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
     ) -> MacroDiagnostic? {
-        guard isReplicated, declaration.isDistributed else { return .sinceOther(attribute) }
+        guard isReplicated, declaration.isDistributed || declaration.is(VariableDeclSyntax.self) else {
+            return .sinceOther(attribute)
+        }
         return attribute.levelDiagnostic(from: 2)
     }
 }
@@ -20,7 +22,7 @@ extension MacroDiagnostic {
     static func sinceOther(_ attribute: AttributeSyntax) -> MacroDiagnostic {
         MacroDiagnostic(
             "since-other", at: attribute,
-            "'@Since' can only mark a distributed method of a '@Replicated distributed actor'; remove it"
+            "'@Since' can only mark a distributed method of a '@Replicated distributed actor', or a variable of an actor by key; remove it"
         ).removing(attribute)
     }
 }

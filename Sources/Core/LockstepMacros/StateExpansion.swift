@@ -59,7 +59,7 @@ extension MigrationDescription {
 extension PropertyDescription {
     /// The code that hashes the property. The compiler reports a type that cannot be replicated here.
     fileprivate var hashing: [String] {
-        let code = "hasher.combine(self.\(name), named: \(label)\(fields.map { ", fields: \($0.quoted)" } ?? ""))"
+        let code = "hasher.combine(self.\(name), named: \(label))"
         return place?.reporting(code) ?? [code]
     }
 

@@ -126,6 +126,7 @@ struct RolloutTests {
             try await tally.addLater(3)
             while try await tally.total() != 3 { try await Task.sleep(for: .milliseconds(5)) }
             await cluster.crash()
+            try LogStore.allowAnyRelease(on: LocalDisk(cluster.directory(of: "a")))
             options.build = 2
             tally = try await cluster.start("a")[0].host("tally", options: options) { Picky.Tally(actorSystem: $0) }
             #expect(try await tally.total() == 3)

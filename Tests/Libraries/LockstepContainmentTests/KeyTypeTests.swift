@@ -1,3 +1,4 @@
+import Foundation
 import LockstepShards
 import LockstepTesting
 import Testing
@@ -48,11 +49,19 @@ private enum Folded {
     }
 }
 
+private enum Numbered {
+    @Replicated(key: UUID.self, level: 2) distributed actor Wallet {
+        private var cents = 0
+
+        distributed func add(_ amount: Int) { cents += amount }
+    }
+}
+
 @Suite("A release that changes the type of its keys")
 struct KeyTypeTests {
     @Test("The release is refused if it would find its keys in other slots, although their encoding is the same")
     func otherSlots() {
-        for schema in [Wrapped.Wallet.schema, Folded.Wallet.schema] {
+        for schema in [Wrapped.Wallet.schema, Folded.Wallet.schema, Numbered.Wallet.schema] {
             #expect(schema.difference(fromDisk: Plain.Wallet.schema)?.contains("other slots") == true)
         }
     }

@@ -116,6 +116,7 @@ private final class ShopCluster {
     }
 
     func restartAll() async throws {
+        for name in cluster.names { try await cluster[name].leave() }
         try await cluster.restart()
         new = []
         for name in cluster.names { new.append(try await hostSecond(on: cluster[name])) }

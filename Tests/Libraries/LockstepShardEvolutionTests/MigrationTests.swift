@@ -57,6 +57,7 @@ private final class Members {
     }
 
     func restartAll(in release: Release) async throws {
+        for name in cluster.names { try await cluster[name].leave() }
         try await cluster.restart()
         try await host(release, on: cluster.names)
     }
@@ -174,8 +175,8 @@ struct MigrationTests {
     @Test("A value that `down` would change waits for the end of the upgrade, and arrives unchanged")
     func wrongInverse() async throws {
         try await withTestCluster(of: 3) { cluster in
-            // The first member sends the messages of all shards.
-            let first = try cluster["a"].membership.view.members[0].name
+            // The members send the messages of the shards in turn, and the second member those of the first shard.
+            let first = try cluster["a"].membership.view.members[1].name
             let wrong = release { WrongInverse.Ledger(actorSystem: $0) }
             let members = try await Members(of: cluster, shards: 2, isDurable: false) { node, shards, options in
                 try await (node.configuration.name == first ? wrong : inEuros)(node, shards, options)

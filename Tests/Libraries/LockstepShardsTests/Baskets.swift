@@ -179,12 +179,14 @@ distributed actor Gazette {
 distributed actor Newsletter {
     typealias Effect = Int
 
-    private var isSent = false
+    private var issues = 0
 
     distributed func plan() { after(.seconds(60)).send() }
 
     distributed func send() {
-        for reader in 0..<(key == 0 ? 16_384 : 1) { perform(reader) }
-        isSent = true
+        for reader in 0..<(issues == 0 ? 16_384 : 1) { perform(reader) }
+        issues += 1
     }
+
+    @Query distributed func sent() -> Int { issues }
 }

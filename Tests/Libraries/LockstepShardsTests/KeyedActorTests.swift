@@ -220,11 +220,11 @@ struct KeyedActorTests {
             defer { opener.finish() }
             let letters = try await cluster["a"].host(
                 "letters", shards: 1, performing: { _, _ in await opening.value }, { Newsletter(actorSystem: $0) })
-            for key in 0...1 { try await letters[key].plan() }
+            for _ in 0...1 { try await letters[0].plan() }
             try await cluster.advanceClock(by: .seconds(61))
-            #expect(try await letters.count == 1)
+            #expect(try await letters[0].sent() == 1)
             opener.finish()
-            try await waitUntil { try await letters.count == 2 }
+            try await waitUntil { try await letters[0].sent() == 2 }
         }
     }
 

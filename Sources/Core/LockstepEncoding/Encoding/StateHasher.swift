@@ -42,7 +42,7 @@ public struct StateHasher: Sendable {
     }
 
     /// Adds a property that the audit compares only between replicas in which its values have the same fields.
-    public mutating func combine<T: Codable & Sendable>(_ value: T, named name: String, fields names: String) {
+    package mutating func combine<T: Codable & Sendable>(_ value: T, named name: String, fields names: String) {
         combine(value, named: name)
         if keepsFields, fields.last?.name == name { fields[fields.count - 1].nameHash ^= StableHash.of(names) }
     }

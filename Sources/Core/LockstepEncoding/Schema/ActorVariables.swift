@@ -4,7 +4,21 @@ package struct ActorVariables: Sendable, Hashable, Codable {
     /// A hash of each initial value. A former name has the value that `down` makes of the present initial value.
     package var initialValues: [String: UInt64] = [:]
 
+    /// The level in the `@Since` of each variable that has one.
+    package var firstLevels: [String: Int] = [:]
+
     package init() {}
+
+    /// Returns the names of the variables that keep their values at a level.
+    package func names(at level: Int) -> Set<String> {
+        Set(names.map(\.current).filter { firstLevels[$0, default: 1] <= level })
+    }
+
+    /// Returns a variable that an earlier release of a level lacks, and that would keep its value beside that release.
+    func unmarkedAddition(to old: ActorVariables, at level: Int) -> String? {
+        let known = Set(old.names.map(\.current))
+        return names.first { known.isDisjoint(with: $0.all) && firstLevels[$0.current, default: 1] <= level }?.current
+    }
 
     /// Returns the reason why these variables would not keep the values of an earlier release; nil if they keep them.
     func loss(since old: ActorVariables, at level: Int, here: String, there: String) -> String? {

@@ -17,7 +17,7 @@ package struct KeyedMapNames: Sendable, Hashable, Codable {
         }
     }
 
-    let current: String
+    package let current: String
     /// The earlier names, the oldest first.
     package let former: [Former]
     /// The positions of some sample keys, by a hash of each key's encoding. They show whether two releases place keys alike.

@@ -35,7 +35,8 @@ package struct StateUpgrade {
         let member = Release(schema: other, place: there)
         let upgrade =
             schema.level < other.level ? StateUpgrade(old: joiner, new: member) : StateUpgrade(old: member, new: joiner)
-        return upgrade.loss ?? upgrade.keyedMapWithoutLevel ?? upgrade.irreversibleMigration
+        return upgrade.loss ?? upgrade.variableWithoutLevel ?? upgrade.keyedMapWithoutLevel
+            ?? upgrade.irreversibleMigration
     }
 
     private var loss: String? {
@@ -109,6 +110,18 @@ package struct StateUpgrade {
     }
 
     // MARK: - Rules for releases that run side by side
+
+    /// An actor that passes through a member of the old release would lose the variable's value, and other actors would keep theirs.
+    private var variableWithoutLevel: String? {
+        guard let former = old.schema.variables,
+            let name = new.schema.variables?.unmarkedAddition(to: former, at: old.schema.level)
+        else { return nil }
+        let level = max(new.schema.level, old.schema.level + 1)
+        return """
+            the variable "\(name)" is only on \(new.place), so \(old.place) would lose its values; mark it `@Since(\(level))` in a \
+            release of level \(level), or stop all members before the upgrade
+            """
+    }
 
     /// Only the level keeps the old release out after the new map has got entries.
     private var keyedMapWithoutLevel: String? {

@@ -43,16 +43,17 @@ struct ActorStateExpansion {
         }
         return PropertyDescription(
             name: "lockstepActors.states", oldName: mapName(ofForm: 0), index: index, place: nil, isConstant: false,
-            isObserved: false, isKeyedMap: true, migrations: migrations,
-            fields: variables.map(\.property.storedName).sorted().joined(separator: " "))
+            isObserved: false, isKeyedMap: true, migrations: migrations)
     }
 
     /// The schema's entries for the names and the initial values of the variables.
     var schemaItems: [String] {
         guard actor.canConform, !variables.isEmpty else { return [] }
-        let names = variables.map(\.property).map { property in
+        let names = variables.map { variable in
+            let property = variable.property
+            let since = variable.since.map { ", since: \($0)" } ?? ""
             let former = property.migrations.reversed().map { "(\($0.formerName.quoted), \($0.level))" }
-            return "schema.add(variable: \(property.label), former: [\(former.joined(separator: ", "))])"
+            return "schema.add(variable: \(property.label), former: [\(former.joined(separator: ", "))]\(since))"
         }
         return names + ["LockstepState().addInitialValues(to: &schema)"]
     }
@@ -73,7 +74,14 @@ struct ActorStateExpansion {
             variables.map { "try Self.checkDecoding(of: self.\($0.field), since: previous.\($0.field))" }
                 .inBraces(after: "\(access)func checkDecoding(since previous: Self) throws"),
         ]
-        let body = members(ofForm: 0) + conversions
+        let resets = variables.compactMap { variable in
+            variable.since.map {
+                "if system.context.level < \($0) { self.\(variable.field) = Self().\(variable.field) }"
+            }
+        }
+        let resetting = resets.inBraces(
+            after: "\(access)mutating func resetLaterVariables(in system: Lockstep.LockstepSystem)")
+        let body = members(ofForm: 0) + conversions + (resets.isEmpty ? [] : [resetting])
         return """
             /// The variables of one actor, as its shard stores them.
             \(body.inBraces(after: "\(access)struct LockstepState: \(Self.conformances)"))
@@ -97,14 +105,21 @@ struct ActorStateExpansion {
             let former = variable.formerForm(at: levels[form])
             return (
                 key: former?.formerName ?? variable.property.storedName, name: variable.field,
+                isLater: former == nil && variable.since != nil,
                 value: former == nil ? "Swift.Optional.some(self.\(variable.field))" : "self.\(variable.field)",
                 type: former?.formerType.map { "(\($0))?.self" } ?? "Self.encodedType(of: Self().\(variable.field))"
             )
         }.sorted { $0.key.precedesAsFieldName($1.key) }
-        let counts = fields.map { "count += LockstepEncoding.WireFields.count(\($0.value))" }
-        let writes = fields.map { "    try writer.writeField(\($0.key.quoted), \($0.value))" }
+        // With its initial value, a later variable is left out. The encoding then equals that of the release without the variable.
+        let later = fields.filter(\.isLater).map {
+            "let \($0.name) = Self.unlessInitial(self.\($0.name), Self().\($0.name))"
+        }
+        let counts = fields.map { "count += LockstepEncoding.WireFields.count(\($0.isLater ? $0.name : $0.value))" }
+        let writes = fields.map { "    try writer.writeField(\($0.key.quoted), \($0.isLater ? $0.name : $0.value))" }
         let writing =
-            ["\(fields.isEmpty ? "let" : "var") count = 0"] + counts + ["try writer.writeFields(count) { writer in"]
+            later + ["\(fields.isEmpty ? "let" : "var") count = 0"] + counts + [
+                "try writer.writeFields(count) { writer in"
+            ]
             + writes
             + ["}"]
         let reads = fields.map {

@@ -5,9 +5,12 @@ struct ActorVariable {
     let property: PropertyDescription
     /// The type annotation and the initial value, as spelled.
     let declaration: String
+    /// The level from which the variable keeps its value; nil if it always does.
+    let since: Int?
 
-    init(_ property: PropertyDescription, _ binding: PatternBindingSyntax) {
+    init(_ property: PropertyDescription, _ binding: PatternBindingSyntax, since: Int?) {
         self.property = property
+        self.since = since
         declaration =
             (binding.typeAnnotation?.trimmedDescription ?? "")
             + (binding.initializer?.trimmedDescription ?? "").afterSpace

@@ -11,6 +11,9 @@ public protocol ActorState: WireCodable, WireDescribed, Sendable {
 
     /// Throws if a variable that differs from a previous state cannot be encoded and decoded again.
     func checkDecoding(since previous: Self) throws
+
+    /// Gives each variable its initial value whose `@Since` is above the group's level.
+    mutating func resetLaterVariables(in system: LockstepSystem)
 }
 
 extension ActorState {
@@ -19,6 +22,17 @@ extension ActorState {
 
     /// Does nothing, for the state of an earlier release.
     public func checkDecoding(since previous: Self) throws {}
+
+    /// Does nothing, for a state without such variables.
+    @inlinable public mutating func resetLaterVariables(in system: LockstepSystem) {}
+
+    /// Returns a variable's value; nil if it has the encoding of the initial value.
+    public static func unlessInitial<Value>(_ value: Value, _ initial: Value) -> Value? {
+        if StoredBits.areEqual(value, initial) { return nil }
+        // The compiler has reported a type that is not `Codable`.
+        guard let one = value as? any Encodable, let other = initial as? any Encodable else { return value }
+        return StateHasher.digest { try $0.write(one) } == StateHasher.digest { try $0.write(other) } ? nil : value
+    }
 
     /// Always throws, because only Lockstep's own encoding stores an actor.
     public init(from decoder: any Decoder) throws { throw WireError.ambiguous(type: "\(Self.self)") }

@@ -157,7 +157,8 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// Stores the variables of an instance. A new actor takes no memory until it differs from the initial state.
     @inlinable
     func store(_ activation: Activation, from instance: isolated Actor) throws(LockstepError) {
-        let state = instance.lockstepState
+        var state = instance.lockstepState
+        state.resetLaterVariables(in: instance.actorSystem)
         do { try state.checkDecoding(since: activation.previous) } catch { throw Self.undecodable(error) }
         // A state that cannot be encoded is not the initial state.
         let isBlank = activation.isNew && (try? WireWriter.bytes(of: state)) == initial?.bytes

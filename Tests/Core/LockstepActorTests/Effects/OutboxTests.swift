@@ -145,7 +145,7 @@ struct ForwardedCallTests {
         try await withTills { _, tills, books in
             try await tills[1].sell(-1)
             try await tills[1].sell(2)
-            #expect(try await books[1].posted(atLeast: 2) == [-1, 2])
+            #expect(try await books[1].posted(atLeast: 1) == [2])
             for till in tills { #expect(try await till.failures(atLeast: 1) == ["NegativeAmount()"]) }
         }
     }
@@ -165,10 +165,9 @@ struct ForwardedCallTests {
             _ = try await CallRelay.send(
                 .ofForwarded([call], from: "till", wantsResults: false), to: "books", of: nil, after: 0,
                 from: channel.registry)
-            #expect(try await books[1].posted(atLeast: 1) == [-1])
             try await tills[2].group.setRunsEffects(true)
             #expect(try await tills[0].failures(atLeast: 1) == ["NegativeAmount()"])
-            #expect(try await books[1].all() == [-1])
+            #expect(try await books[1].all().isEmpty)
         }
     }
 
@@ -373,7 +372,7 @@ struct RelayedCallTests {
         try await withShop(whereFirst: .doesNotHost) { _, till, books in
             try await till.sell(-1)
             #expect(try await till.failures(atLeast: 1) == ["NegativeAmount()"])
-            #expect(try await books.all() == [-1])
+            #expect(try await books.all().isEmpty)
             let registry = try till.group.channel.registry
             let failure = await #expect(throws: ForwardedFailure.self) {
                 try await CallRelay.send(

@@ -86,7 +86,7 @@ struct TimerTests {
         try await withLocks { locks in
             try await locks[0].throwLater()
             try await locks[0].chain(0)
-            #expect(Set(try await locks[2].expired(atLeast: 2)) == ["thrown", "0"])
+            #expect(try await locks[2].expired(atLeast: 1) == ["0"])
             try await expectEqual(locks)
         }
     }

@@ -205,6 +205,7 @@ struct RepairTests {
         try await DurableCluster.with { cluster in
             try await host([1, 1, 1], on: cluster.start("abc")) { $0.build = 1 }[0].draw()
             await cluster.crash()
+            for name in "abc" { try LogStore.allowAnyRelease(on: LocalDisk(cluster.directory(of: "\(name)"))) }
             if restartsBeforeAudit {
                 let unaudited = try await host([4, 5, 6], on: cluster.start("abc")) {
                     $0.build = 2

@@ -63,22 +63,6 @@ struct FoundationValueTests {
         }
     }
 
-    private func schema(of type: Any.Type) -> ActorSchema {
-        let describer = TypeDescriber()
-        let properties = ["map": describer.describe(type)]
-        var schema = ActorSchema(type: "Shop", methods: [], properties: properties, types: describer.shapes)
-        schema.keyedMaps = [KeyedMapNames("map", former: [])]
-        return schema
-    }
-
-    @Test("A release is refused if its UUID keys would belong to other shards")
-    func refusesMovedKeys() {
-        let release = schema(of: [UUID: Int].self)
-        #expect(release.difference(fromDisk: release) == nil)
-        #expect(release.difference(fromDisk: schema(of: [String: Int].self))?.contains("other slots") == true)
-        #expect(schema(of: [String: UUID].self).difference(fromDisk: schema(of: [String: String].self)) == nil)
-    }
-
     @Test("A date becomes a timestamp and the same date again, and far dates stop at the bounds")
     func timestamps() {
         #expect(Timestamp(Date(timeIntervalSince1970: -1.5)).nanoseconds == -1_500_000_000)

@@ -53,12 +53,14 @@ package final class EffectDriver {
     /// Proposes due timers and session expiries, and begins the effects that are ready; returns when to look again, on
     /// the monotonic clock, nil if not before the next update.
     ///
-    /// - Parameter heldCalls: The calls that a shard keeps outside the outbox.
-    func drive(_ effects: inout Effects, heldCalls: Int) -> Int64? {
+    /// - Parameters:
+    ///   - heldCalls: The calls that a shard keeps outside the outbox.
+    ///   - version: The last update whose effects and calls may begin.
+    func drive(_ effects: inout Effects, heldCalls: Int, upTo version: UInt64) -> Int64? {
         guard runsEffects else { return nil }
         if effects.outbox.hasNews {
             for place in effects.outbox.takeWithdrawn() { effectTasks?.remove(place) }
-            begin(effects.outbox.takeReady { begun[$0] != nil })
+            begin(effects.outbox.takeReady(upTo: version) { begun[$0] != nil })
         }
         if allowedMethods != nil, allowedMethods != queue.admission.methodsOfTimers {
             allowedMethods = nil

@@ -245,20 +245,28 @@ struct Outbox {
         if news.count > 2 * calls.count + 64 { news = targets }
     }
 
-    /// Returns the new effects, and the next calls for each target that has no job.
-    mutating func takeReady(unless isBegun: (Job.Key) -> Bool) -> [Job] {
-        hasNews = false
+    /// Returns the new effects, and the next calls for each target that has no job. The work of the updates after a version stays new.
+    mutating func takeReady(upTo version: UInt64 = .max, unless isBegun: (Job.Key) -> Bool) -> [Job] {
         dropEndedOrderedEffects()
+        let places = newEffects + ordered.prefix(1)
+        newEffects.removeAll { $0.version <= version }
+        hasNews = places.contains { $0.version > version }
         // The schedule ignores an effect that it has already.
-        var jobs: [Job] = (exchange(&newEffects, with: []) + ordered.prefix(1)).compactMap { place in
+        var jobs: [Job] = places.filter { $0.version <= version }.compactMap { place in
             effects[place].map { .effect(place, $0) }
         }
         var seen: Set<GroupID> = []
         for target in exchange(&news, with: []) where !isBegun(.calls(target)) && seen.insert(target).inserted {
             guard let queue = calls[target], let first = queue.first else { continue }
+            guard first.place.version <= version else {
+                news.append(target)
+                hasNews = true
+                continue
+            }
             var bytes = 0
             let batch = queue.prefix(Self.batchMax).prefix { call in
                 defer { bytes += call.call.arguments.count + CallList.overhead }
+                guard call.place.version <= version else { return false }
                 return bytes == 0 || bytes + call.call.arguments.count < Self.batchBytes && call.travels(with: first)
             }
             jobs.append(.calls(target, Array(batch)))

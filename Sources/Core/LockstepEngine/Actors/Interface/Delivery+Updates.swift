@@ -23,10 +23,11 @@ extension Delivery {
         do {
             try begin(in: system)
             let result = try body()
-            if let failure = system.endMethod() { return fail(failure) }
+            if let failure = system.endMethod() { return fail(failure, in: system) }
+            if system.resultsHash != nil { system.noteForComparison(result) }
             if isAwaited { give(result) }
         } catch {
-            fail(system.endMethod() ?? error)
+            fail(system.endMethod() ?? error, in: system)
         }
     }
 
@@ -36,10 +37,21 @@ extension Delivery {
         do {
             try begin(in: system)
             try body()
-            if let failure = system.endMethod() { return fail(failure) }
+            if let failure = system.endMethod() { return fail(failure, in: system) }
             if isAwaited { give() }
         } catch {
-            fail(system.endMethod() ?? error)
+            fail(system.endMethod() ?? error, in: system)
         }
     }
+
+    @usableFromInline
+    mutating func fail(_ error: any Error, in system: LockstepSystem) {
+        system.noteForComparison(thrown: error)
+        fail(error)
+    }
+}
+
+extension Error {
+    /// The name of the error's type or case. The rest of a description may differ between processes.
+    var comparableName: String { String("\(self)".prefix { $0.isLetter || $0.isNumber }) }
 }

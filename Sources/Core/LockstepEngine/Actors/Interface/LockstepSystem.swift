@@ -72,6 +72,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var protocolMethods: Set<UInt32> = []
         var skipError: LockstepError?
         var isReplaying = false
+        var resultsHash: UInt64?
         /// The number of methods that have begun in the running entry of a log; nil in a group in memory.
         var callsOfEntry: UInt64?
         /// The numbers of that entry's calls that have crashed the members, and the calls that were skipped for that reason.
@@ -295,6 +296,26 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
+
+    /// The sum of the hashes of the updates' results and errors; nil unless the replicas run different builds.
+    @usableFromInline
+    var resultsHash: UInt64? {
+        get { running.value.resultsHash }
+        set { running.value.resultsHash = newValue }
+    }
+
+    /// Adds the result of an update to ``resultsHash``.
+    @usableFromInline
+    func noteForComparison(_ result: some Encodable) {
+        let hash = StateHasher.digest(seed: version) { try $0.write(result) }
+        running.value.resultsHash? &+= hash
+    }
+
+    /// Adds the error of an update to ``resultsHash``. Only the name of its type or case counts, because releases may word it differently.
+    @usableFromInline
+    func noteForComparison(thrown error: any Error) {
+        if resultsHash != nil { noteForComparison(["error": error.comparableName]) }
+    }
 
     /// The cursor of the last published change.
     var lastCursor: ChangeCursor { running.value.lastChanges.cursor(in: running.value.context.history) }

@@ -119,9 +119,10 @@ public macro Local() = #externalMacro(module: "LockstepMacros", type: "LocalMacr
 @attached(peer)
 public macro Renamed(from oldName: String) = #externalMacro(module: "LockstepMacros", type: "RenamedMacro")
 
-/// Marks a method of a replicated actor that may be called from a level of the group on.
+/// Marks a method of a replicated actor, or a variable of an actor by key, that exists from a level of the group on.
 ///
-/// Before every replica runs a release of that level, its calls throw ``LockstepError/Code/methodUnavailable``, and it runs nowhere.
+/// Until every replica runs a release of that level, the calls of the method throw ``LockstepError/Code/methodUnavailable`` and run
+/// nowhere, and the variable returns to its initial value after each call.
 ///
 /// ```swift
 /// @Since(2) @Query

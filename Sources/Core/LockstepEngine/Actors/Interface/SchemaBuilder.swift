@@ -92,8 +92,12 @@ public struct SchemaBuilder {
 
     /// Adds a variable of an actor by key.
     ///
-    /// - Parameter former: Each former name, the oldest first, with the level that has replaced it.
-    public mutating func add(variable name: String, former: [(name: String, level: Int)]) {
+    /// - Parameters:
+    ///   - name: The name under which the variable is stored.
+    ///   - former: Each former name, the oldest first, with the level that has replaced it.
+    ///   - level: The level in the variable's `@Since`, if it has one.
+    public mutating func add(variable name: String, former: [(name: String, level: Int)], since level: Int? = nil) {
+        variables.firstLevels[name] = level
         // The keyed map of the actors says whether their migrations are reversible.
         variables.names.append(
             KeyedMapNames(name, former: former.map { .init($0.name, before: $0.level, isReversible: true) }))

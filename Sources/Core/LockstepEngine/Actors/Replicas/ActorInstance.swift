@@ -63,6 +63,7 @@ final class ActorInstance<Actor: ReplicatedActor> {
     /// Replaces the actor by another instance.
     func use(_ other: Actor) {
         releaseState()
+        other.actorSystem.resultsHash = system.resultsHash
         actor = other
         system = other.actorSystem
     }
@@ -160,7 +161,7 @@ final class ActorInstance<Actor: ReplicatedActor> {
         // A crash in the condition of a task is no fault of the update.
         crashNote?.mark(nil)
         system.beginQuery(from: system.place)
-        queue.waiters.look(at: actor)
+        queue.waiters.look(at: actor, hidden: queue.hidden)
         system.end()
     }
 

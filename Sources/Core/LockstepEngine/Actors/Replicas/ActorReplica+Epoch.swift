@@ -39,6 +39,7 @@ extension ActorReplica {
         system.begin(change)
         (actor as? any ViewAware)?.note(change)
         system.end()
+        if comparison.isActive { comparison.noteUpdate() }
         instance.noteChange()
     }
 
@@ -105,6 +106,7 @@ extension ActorReplica {
         // messages that changed nothing.
         history.value = CallHistory()
         audit.forgetHashes()
+        comparison.noteReplacedState()
         queue.changes.begin(after: system.lastCursor)
         // A task may have waited through a refill or a recovery, for an update that the new state contains.
         instance.noteChange()

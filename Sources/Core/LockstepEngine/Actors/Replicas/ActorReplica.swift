@@ -12,6 +12,7 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
     let effects: ReplicaEffects<Actor>
     let audit: ReplicaAudit<Actor>
     let canary: ReplicaCanary<Actor>
+    let comparison: ReplicaComparison<Actor>
     let skipper: SkippedMessages<Actor>
     let watch: MethodWatch
     let metrics: GroupMetrics
@@ -34,9 +35,10 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
         watch = MethodWatch(Actor.cachedSchema, options.execution, progress, metrics, logger)
         instance = ActorInstance(actor, queue, watch, metrics, crashNote: crashNote, make: make)
         canary = ReplicaCanary(instance, counts, queue)
+        comparison = ReplicaComparison(instance, queue, logger)
         reads = ReplicaReads(instance, watch, queue, metrics, logger)
         answers = ReplicaAnswers(instance, canary, counts, queue)
-        effects = ReplicaEffects(driver, instance, canary, queue, metrics, logger)
+        effects = ReplicaEffects(driver, instance, canary, comparison, queue, metrics, logger)
         audit = ReplicaAudit(options, evidence: evidence, instance, counts, watch, queue, metrics, logger)
         skipper = SkippedMessages(instance, effects, counts, queue, logger)
     }
@@ -97,7 +99,7 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.takesLong(at: updates + 1) { return false }
         return call.kind != .part && call.kind != .readPart && call.kind != .descriptor
-            && call.method != RuntimeMethod.batch
+            && call.kind != .comparison && call.method != RuntimeMethod.batch
             && watch.isShort(call.method)
     }
 
@@ -163,6 +165,8 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
         switch consume own {
         case nil:
             break
+        case .reply(let reply) where comparison.isActive:
+            return run(message, hidingOutcomeFrom: reply, on: actor)
         case .reply(let reply):
             pending = reply
         case .queries(let queries):
@@ -170,6 +174,22 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
             counts.value.answered += queries.count
             return
         }
+        run(message, answering: pending.take(), on: actor)
+    }
+
+    private func run(
+        _ message: OrderedMulticast.Message, hidingOutcomeFrom reply: PendingReply, on actor: isolated Actor
+    ) {
+        let outcome = PendingReply()
+        run(message, answering: outcome, on: actor)
+        queue.hidden.give(outcome, to: reply)
+    }
+
+    @inline(__always)
+    private func run(
+        _ message: OrderedMulticast.Message, answering reply: consuming PendingReply?, on actor: isolated Actor
+    ) {
+        var pending = consume reply
         guard !message.payload.isEmpty else { return }
         guard let header = CallHeader(message.payload) else {
             if message.payload.elementsEqual(RefusedUpdate.placeholder) { counts.value.noteSkipped(of: message.sender) }
@@ -205,6 +225,7 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
         case .readPart: return run(readPart: message, on: actor)
         case .report: return audit.compare(message)
         case .search: return audit.followSearch(header, message, on: actor)
+        case .comparison: return comparison.receive(header, message, on: actor)
         case .askedQuery: return answers.answer(header, message, on: actor)
         case .answer: return answers.noteAnswer(header, message, on: actor)
         }
@@ -286,6 +307,7 @@ final class ActorReplica<Actor: ReplicatedActor>: ActorMessageRunner {
     private func noteUpdate(_ method: UInt32, on actor: isolated Actor) {
         system.end()
         counts.value.updates += 1
+        if comparison.isActive { comparison.noteUpdate() }
         instance.noteChange(on: actor)
         restoring.value.noteUpdate()
         instance.reportIfSlow(method)
@@ -308,6 +330,7 @@ extension ActorRunner {
         self.init(
             replica, queries: replica.reads, leasedReads: replica.reads, effects: replica.effects,
             log: ReplicaLog(replica, crashNote: crashNote), audit: replica.audit, canary: replica.canary,
+            comparison: replica.comparison,
             skipper: replica.skipper)
     }
 }

@@ -45,13 +45,22 @@ final class ReplicaAnswers<Actor: ReplicatedActor> {
         on actor: isolated Actor
     ) {
         guard let answer, let question = header.question(in: message.payload) else { return }
+        // Hidden answers are shown on this replica's thread. If the replica is given up instead, the question ends with its view.
+        nonisolated(unsafe) let answers = self
+        queue.hidden.add { [sender = message.sender, view = instance.epoch?.view.number] in
+            answers.send(answer, to: question, of: sender, method: header.method, in: view)
+        } fail: { _ in
+        }
+    }
+
+    private func send(_ answer: EncodedAnswer, to question: UInt64, of sender: Int, method: UInt32, in view: UInt64?) {
         // A question ends with its view. In a later one the asker's place may be another member's.
         // A queue that refuses calls has no view.
-        guard !instance.system.isReplaying, instance.epoch?.view.number == (try? queue.present())?.view else { return }
-        guard message.sender != actor.actorSystem.place else { return canary.show(answer, to: question) }
+        guard !instance.system.isReplaying, view == (try? queue.present())?.view else { return }
+        guard sender != instance.system.place else { return canary.show(answer, to: question) }
         // The member that asked knows that a member without a ring does not answer.
         guard queue.sends, let valueLimit = queue.parts?.limit else { return }
-        let call = answer.limited(to: valueLimit).message(to: question, of: message.sender, method: header.method)
+        let call = answer.limited(to: valueLimit).message(to: question, of: sender, method: method)
         do {
             guard try queue.trySend(call, for: .none) == nil else { return }
             Task(executorPreference: PollerTasks(queue.poller)) { [queue] in

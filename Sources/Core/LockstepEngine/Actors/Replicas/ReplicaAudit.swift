@@ -74,9 +74,7 @@ final class ReplicaAudit<Actor: ReplicatedActor>: AuditRunner {
         switch result {
         case .success(let bytes): resultsHash = bytes.withUnsafeBytes { StableHash.of($0, seed: resultsHash) }
         case .failure(let error):
-            // Only the name of the error's type or case counts: the rest of a description may differ between processes.
-            let name = "\(error.cause ?? error)".prefix { $0.isLetter || $0.isNumber }
-            resultsHash = StableHash.mix(resultsHash, StableHash.of(String(name)))
+            resultsHash = StableHash.mix(resultsHash, StableHash.of((error.cause ?? error).comparableName))
         }
     }
 
@@ -146,8 +144,7 @@ final class ReplicaAudit<Actor: ReplicatedActor>: AuditRunner {
     }
 
     private func compare(_ report: StateAudit.Report, of member: String) {
-        // An effect has other bytes in a release that has added a value to its case.
-        let ignored = queue.unavailableMethods.mixesSchemas ? Outbox.name : nil
+        let ignored = queue.unavailableMethods.incomparableProperties
         let (properties, isNew) = hashes.compare(report, of: member, except: ignored)
         guard !properties.isEmpty else { return }
         voter.requestPoll(about: properties, with: member, wasEqual: hashes.onceEqual.contains(member))

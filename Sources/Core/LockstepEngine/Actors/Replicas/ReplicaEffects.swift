@@ -7,6 +7,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
     private let driver: EffectDriver
     private let instance: ActorInstance<Actor>
     private let canary: ReplicaCanary<Actor>
+    private let comparison: ReplicaComparison<Actor>
     private let queue: SendQueue
     private let metrics: GroupMetrics
     private let logger: Logger
@@ -15,12 +16,14 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
     private var system: LockstepSystem { instance.system }
 
     init(
-        _ driver: EffectDriver, _ instance: ActorInstance<Actor>, _ canary: ReplicaCanary<Actor>, _ queue: SendQueue,
+        _ driver: EffectDriver, _ instance: ActorInstance<Actor>, _ canary: ReplicaCanary<Actor>,
+        _ comparison: ReplicaComparison<Actor>, _ queue: SendQueue,
         _ metrics: GroupMetrics, _ logger: Logger
     ) {
         self.driver = driver
         self.instance = instance
         self.canary = canary
+        self.comparison = comparison
         self.queue = queue
         self.metrics = metrics
         self.logger = logger
@@ -36,7 +39,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
             case .timer: executeTimer(try header.origin(of: payload), on: actor)
             case .done: noteDone(try header.content(of: payload), on: actor)
             case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session, .tick, .part, .search,
-                .readPart, .descriptor:
+                .readPart, .descriptor, .comparison:
                 preconditionFailure("a call is no effect")
             }
         } catch {
@@ -251,7 +254,9 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         }
         if !driver.runsEffects { system.withEffects { _ = $0.outbox.takeWithdrawn() } }
         guard driver.runsEffects, !canary.isHeld else { return nil }
-        return system.withEffects { $0.isIdle ? nil : driver.drive(&$0, heldCalls: heldCalls) }
+        return system.withEffects {
+            $0.isIdle ? nil : driver.drive(&$0, heldCalls: heldCalls, upTo: comparison.shownVersion ?? .max)
+        }
     }
 
     func stopEffects() { driver.stop() }

@@ -55,13 +55,28 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
     /// Runs a query of this node, unless its caller has given up.
     func answer(_ query: OutgoingQuery, on actor: isolated Actor) {
         guard !query.reply.isAnswered else { return }
+        guard queue.hidden.isHiding else { return run(query, on: actor) }
+        let outcome = PendingReply()
+        run(OutgoingQuery(content: query.content, way: query.way, deadline: query.deadline, reply: outcome), on: actor)
+        guard outcome.isAnswered else { return }
+        queue.hidden.add(for: query.reply) {
+            query.reply.answer(like: outcome)
+        } fail: { _ in
+            query.reply.fail(LockstepError.replicaGone)
+        }
+    }
+
+    private func run(_ query: OutgoingQuery, on actor: isolated Actor) {
         system.beginQuery(from: system.place)
         switch query.content {
         case .call(let payload):
             payload.withUnsafeBytes { answer(query, $0, on: actor) }
         case .wait(let waiter):
-            waiter.look(at: actor)
-            queue.waiters.add(waiter)
+            if let outcome = waiter.outcome(at: actor) {
+                queue.hidden.give(outcome, to: waiter.reply)
+            } else {
+                queue.waiters.add(waiter)
+            }
             query.reply.succeed(())
         case .asked(let call):
             serve(call, on: actor)
@@ -114,7 +129,12 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
             }
             watch.noteRunning(header.method)
             watch.beginTiming()
-            call.reply(.answered(answer(header, payload, from: place ?? system.place, kind, on: actor)))
+            let answer = answer(header, payload, from: place ?? system.place, kind, on: actor)
+            queue.hidden.add {
+                call.reply(.answered(answer))
+            } fail: {
+                call.reply(.answered(.failure($0)))
+            }
             instance.reportIfSlow(header.method)
             // A direct method may have made a waiter's condition true.
             if kind == .direct { instance.noteChange(on: actor) }
@@ -168,7 +188,7 @@ final class ReplicaReads<Actor: ReplicatedActor>: QueryRunner, LeasedReadRunner 
     func lendState(place: Int, hasDeliveredAll: Bool) -> LeasedState? { hasDeliveredAll ? leasedState : nil }
 
     func markKeys(of records: [LogRecord], after applied: UInt64) -> PendingKeys? {
-        guard let finder = system.keyFinder else { return nil }
+        guard let finder = system.keyFinder, !queue.hidden.isHiding else { return nil }
         nonisolated(unsafe) let reads = self
         nonisolated(unsafe) let shard = finder
         pendingKeys.noteApplied(applied)

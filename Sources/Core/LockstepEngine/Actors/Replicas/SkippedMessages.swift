@@ -105,7 +105,8 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         defer { system.skipError = nil }
         // A malformed message changes nothing when it runs, so it leaves nothing to remove.
         switch header.kind {
-        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart, .descriptor: break
+        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart, .descriptor, .comparison:
+            break
         case .part:
             // Only the last part runs any of the user's code, so the others are kept.
             guard let part = MessagePart(payload), case let sender = system.member(place).incarnation,

@@ -91,7 +91,7 @@ struct StateAudit {
     /// Compares another member's report with this node's.
     ///
     /// - Returns: The properties that differ, and whether they have become the ``divergence``.
-    mutating func compare(_ report: Report, of member: String, except ignored: String? = nil) -> (
+    mutating func compare(_ report: Report, of member: String, except ignored: Set<String> = []) -> (
         properties: [String], isNew: Bool
     ) {
         guard let mine = own.last(where: { $0.version == report.version }) else {
@@ -99,7 +99,7 @@ struct StateAudit {
             if report.version > lastHashed { early[member] = report }
             return ([], false)
         }
-        let properties = Set(mine.differences(from: report).compactMap { names[$0] }).filter { $0 != ignored }.sorted()
+        let properties = Set(mine.differences(from: report).compactMap { names[$0] }).subtracting(ignored).sorted()
         guard !properties.isEmpty else {
             agreedVersions[member] = report.version
             onceEqual.insert(member)

@@ -4,6 +4,8 @@ package struct AuditRecord: Codable, Sendable {
     package enum Update: Codable, Sendable {
         /// The sender's hashes of some properties differ from the hashes of another member, which were once equal or not.
         case suspect(member: String, properties: [String], wasEqual: Bool)
+        /// Some replicas, by incarnation, have computed other results or another state than the replicas of another build in a view.
+        case outvoted(Set<UInt64>, properties: [String], view: UInt64)
         case ballot(AuditPoll.Ballot, poll: UInt64)
         /// The sender, whose replica was stopped in this view, has waited long enough for its refill.
         case refill(stoppedIn: UInt64)

@@ -35,6 +35,11 @@ extension CatalogueEntry {
             else { break }
             let owesBallot = audit.poll != nil && audit.poll?.ballots[node] == nil
             if !owesBallot { audit.beginPoll(about: properties, followsUpgrade: audit.wasUpgraded && !wasEqual) }
+        case .outvoted(let losers, let properties, let number):
+            guard stage == .active, number == view.number, audit.disputed == nil else { break }
+            let minority = losers.union(audit.finding?.minority ?? [])
+            audit.finding = AuditPoll.Finding(properties: properties, minority: minority)
+            audit.poll = nil
         case .ballot(let ballot, let number):
             guard mayPoll, audit.poll?.number == number, builds[node] != nil else { break }
             audit.poll?.ballots[node] = ballot

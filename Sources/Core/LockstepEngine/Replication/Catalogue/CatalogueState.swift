@@ -576,6 +576,7 @@ package struct CatalogueState: Codable, Sendable {
             members: members,
             unavailableMethods: UnavailableMethods(releases),
             level: entry.level, isWhole: hosts[me].status == .whole,
+            wholePlaces: Set(hosts.indices.filter { hosts[$0].status == .whole }),
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
@@ -617,6 +618,8 @@ package struct GroupPart: Sendable {
     let level: Int
     /// False if this node has to be given the state.
     let isWhole: Bool
+    /// The places of the replicas that have the state.
+    var wholePlaces: Set<Int> = []
     /// The members that have the state.
     let sources: [ClusterView.Member]
     /// The change reported to the replicas that have the state when the view begins; nil if the group begins with this

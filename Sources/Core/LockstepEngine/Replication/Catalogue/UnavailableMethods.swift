@@ -6,14 +6,19 @@ struct UnavailableMethods: Sendable {
     private var unknownCases: [(member: String, cases: UnknownCases)] = []
     /// The methods of which a replica has refused a timer, with the refusal.
     var refusedTimers: [UInt32: LockstepError] = [:]
-    /// True if the members have different schemas.
-    private(set) var mixesSchemas = false
+    /// The properties that the members' releases encode differently, so that their hashes prove nothing.
+    private(set) var incomparableProperties: Set<String> = []
     var admission = Admission()
 
     /// Compares the schemas of all members.
     init(_ schemas: [(member: String, schema: ActorSchema)] = []) {
         guard schemas.contains(where: { $0.schema != schemas[0].schema }) else { return }
-        mixesSchemas = true
+        // An effect has other bytes in a release that has added a value to its case.
+        incomparableProperties = [Outbox.name]
+        let level = schemas.map(\.schema.level).reduce(.max, min)
+        if Set(schemas.map { $0.schema.variables?.names(at: level) }).count > 1 {
+            incomparableProperties.formUnion(schemas.flatMap { $0.schema.keyedMaps ?? [] }.map(\.current))
+        }
         let forms = schemas.flatMap(\.schema.methods).flatMap(\.forms)
         let names = Dictionary(forms.map { ($0.number, $0.name) }) { first, _ in first }
         for (member, schema) in schemas {
@@ -36,7 +41,7 @@ struct UnavailableMethods: Sendable {
     /// Takes the missing methods and cases of another view, and keeps the refusals.
     mutating func enter(_ next: UnavailableMethods) {
         missing = next.missing
-        mixesSchemas = next.mixesSchemas
+        incomparableProperties = next.incomparableProperties
         unknownCases = next.unknownCases
     }
 

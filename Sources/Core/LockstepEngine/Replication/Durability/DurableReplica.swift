@@ -55,7 +55,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     private var builds: Set<UInt64> = []
     var sharedAfter: UInt64 = 0
     /// True while too few replicas have the state for a holder set.
-    private(set) var lacksHolders = false
+    package private(set) var lacksHolders = false
     /// True if the node has left, and the replica stays only to write its last snapshot.
     var isRetiring = false
 
@@ -79,12 +79,13 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         case queries([OutgoingQuery])
         case call(MemberCall)
         case runsEffects(Bool)
+        case comparison(BuildComparison.Plan?)
 
         var bytes: Int {
             switch self {
             case .record(let record, _): 128 + record.bytes.count
             case .message(let message, _): 128 + message.payload.count
-            case .queries, .call, .runsEffects: 0
+            case .queries, .call, .runsEffects, .comparison: 0
             }
         }
 
@@ -95,7 +96,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
             case .message(_, let waiting): waiting?.fail(unknown, queries: error)
             case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
-            case .call, .runsEffects: break
+            case .call, .runsEffects, .comparison: break
             }
         }
 
@@ -106,6 +107,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             case .queries(let queries): runner.queries.answer(queries)
             case .call(let call): runner.queries.serve(call)
             case .runsEffects(let runsEffects): runner.effects.setRunsEffects(runsEffects)
+            case .comparison(let plan): runner.comparison.begin(plan)
             }
         }
     }
@@ -273,7 +275,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             switch step {
             case .record(let record, _): runner.command { $0?.log.run(record, [], within: nil) }
             case .message(let message, _): runner.command { $0?.replica.execute(message) }
-            case .call, .runsEffects: steps.append(step)
+            case .call, .runsEffects, .comparison: steps.append(step)
             case .queries: break
             }
         }
@@ -441,6 +443,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             hold(.runsEffects(runsEffects))
         }
     }
+
+    package func planComparison(_ plan: BuildComparison.Plan?) { hold(.comparison(plan)) }
 
     package func driveEffects() -> Int64? {
         guard isLive else { return nil }

@@ -56,10 +56,13 @@ package struct CallHeader {
         case readPart = 13
         /// The position of an update that has reached all replicas outside the ring: ``BulkDescriptor``.
         case descriptor = 14
+        /// A request or a report of a ``BuildComparison``.
+        case comparison = 15
 
         /// True if the message may change the state, and so has a version.
         @inline(__always) var isUpdate: Bool {
             self != .report && self != .askedQuery && self != .answer && self != .search && self != .readPart
+                && self != .comparison
         }
 
         /// True if every member sends the method's result or error.

@@ -58,7 +58,8 @@ final class ArgumentScreen: Sendable {
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
         case .part: return problem(ofPart: payload, from: place, calling: methods[header.method])
-        case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart, .descriptor: return nil
+        case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart, .descriptor, .comparison:
+            return nil
         }
         return header.firstProblem(in: payload) { problem(ofCalling: $0, with: $1, isTimer: header.kind == .timer) }
     }

@@ -19,7 +19,8 @@ extension GroupEngine {
         screen?.enter(part)
         if part.mixesBuilds { core.beginScreening() }
         let own = OwnMessages(
-            member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
+            member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, mixesBuilds: part.mixesBuilds,
+            runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || features.state == nil || !rules.contains(.transfer)
         if !isWhole, backlog == nil {
             backlog = Backlog(durable.map { CatchUpRounds(on: $0.log.node) })
@@ -34,10 +35,34 @@ extension GroupEngine {
         queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)
         lags = LagWatch()
         hadReplica = true
+        // The group may need this replica to serve at all in this view.
+        firstAgreement.take()?.succeed(())
         if backlog?.begin(view, part) == true { return }
         guard backlog == nil else { return features.awaitedState.enter(view, part.members, at: part.level) }
         features.state?.begin(view, part)
+        planComparison()
         begin()
+    }
+
+    /// Tells the replica whether the present view mixes builds.
+    private func planComparison() {
+        guard let active else { return }
+        let plan = BuildComparison.Plan(active.value.part, in: active.value.view)
+        if let durable { return durable.planComparison(plan) }
+        features.runner?.command { $0?.comparison.begin(plan) }
+    }
+
+    /// Lets a replica that was given its state take part in the comparison of builds. Returns the reply that gets an answer when the
+    /// replica has agreed with the others; nil if the group cannot wait for that.
+    mutating func joinComparison() -> PendingReply? {
+        guard let runner = features.runner else { return nil }
+        let agreement = PendingReply()
+        runner.command { $0?.comparison.join(agreement) }
+        guard let active, active.value.part.mixesBuilds, !active.value.isSuspended, durable?.lacksHolders != true else {
+            return nil
+        }
+        firstAgreement = agreement
+        return agreement
     }
 
     /// Begins to send, and to run effects.
@@ -72,6 +97,7 @@ extension GroupEngine {
         backlog = nil
         attempt += 1
         durable?.unload()
+        queue.hidden.fail(.replicaOutvoted)
         features.effects?.setRunsEffects(false)
         guard let replicas else { return }
         durable?.log.dropReceivedFiles()
@@ -151,6 +177,7 @@ extension GroupEngine {
     mutating func failInFlight(_ error: LockstepError) {
         for (_, waiting) in queue.takeUndelivered() { waiting.fail(error, queries: .unanswered) }
         active?.value.own.failUnconfirmed(error)
+        queue.hidden.fail(error)
         durable?.failCallers(error, queries: .unanswered)
     }
 
@@ -237,6 +264,7 @@ extension GroupEngine {
     /// Executes the messages that followed the transferred state; the replica then takes part in the group.
     mutating func finishRestoring() {
         guard !hasFailed, let backlog else { return }
+        planComparison()
         backlog.replay(to: features)
         self.backlog = nil
         isRestored = true
@@ -288,6 +316,13 @@ extension GroupEngine.Active {
         own.failUnconfirmed(.undelivered)
         return dropped
     }
+}
+
+extension LockstepError {
+    fileprivate static let replicaOutvoted = LockstepError(
+        .outcomeUnknown,
+        "This node has lost its replica before the replicas of another build had confirmed the result. The log says whether the builds differ. Look at the state before trying again."
+    )
 }
 
 extension RefusedUpdate {

@@ -39,6 +39,8 @@ package struct GroupEngine: ~Copyable {
     /// The number of the last placement question that this group has answered.
     private var answered: UInt64 = 0
     var repair: RepairProgress
+    /// Gets an answer when a replica that was given its state has agreed with the replicas of other builds, or a view begins.
+    var firstAgreement: PendingReply?
 
     /// The state that exists only in a view where every member hosts the group.
     package struct Active: ~Copyable {
@@ -130,9 +132,13 @@ package struct GroupEngine: ~Copyable {
         guard !hasFailed, backlog == nil, let active = active?.place, !active.value.isSuspended, !active.value.isHeld,
             active.value.mayChange, queue.poller.lease.holds
         else { return nil }
-        return features.queries?.lendState(
+        let state = features.queries?.lendState(
             place: active.value.part.layout.me,
             hasDeliveredAll: active.value.core.delivered >= active.value.core.received)
+        // Checked afterwards, because a dedicated thread may run an update until it has lent the state.
+        guard queue.hidden.isHiding else { return state }
+        state?.thread?.takeStateBack()
+        return nil
     }
 
     /// True if a turn would find work, as far as can be seen here at once.

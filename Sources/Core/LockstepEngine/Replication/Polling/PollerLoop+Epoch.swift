@@ -393,15 +393,24 @@ extension PollerLoop {
     /// transfer, because the group would wait for those entries once the replica is a holder.
     private func announceRestored(_ groupIndex: Int, _ attempt: UInt64) {
         guard let engine = groupTable.value[groupIndex] else { return }
-        let update = CatalogueUpdate.restored(group: engine.value.group.name)
-        guard let durable = engine.value.durable else { return announce(update) }
+        guard let durable = engine.value.durable else { return announceOnceCompared(groupIndex, attempt) }
         durable.flush()
         durable.log.node.apply(nil, in: durable.session) { [poller] failure in
             guard failure == nil else { return }
             poller.run { loop in
                 guard let engine = loop.groupTable.value[groupIndex], engine.value.attempt == attempt else { return }
-                engine.value.durable?.whenCaughtUp { [weak loop] in loop?.announce(update) }
+                engine.value.durable?.whenCaughtUp { poller.run { $0.announceOnceCompared(groupIndex, attempt) } }
             }
+        }
+    }
+
+    /// A replica of another build counts only after it has computed the same as the others, which may leave from then on.
+    private func announceOnceCompared(_ groupIndex: Int, _ attempt: UInt64) {
+        guard let engine = groupTable.value[groupIndex], engine.value.attempt == attempt else { return }
+        let update = CatalogueUpdate.restored(group: engine.value.group.name)
+        guard let agreement = engine.value.joinComparison() else { return announce(update) }
+        agreement.whenAnswered { [poller] in
+            poller.run { if $0.groupTable.value[groupIndex]?.value.attempt == attempt { $0.announce(update) } }
         }
     }
 

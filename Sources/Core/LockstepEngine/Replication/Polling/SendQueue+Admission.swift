@@ -33,6 +33,6 @@ extension SendQueue {
             let queries = InFlight.queries(state.queries + state.unordered)
             return callers.all + state.untaken + [queries]
         }
-        return own + questions.replies.map(InFlight.reply)
+        return own + (questions.replies + hidden.replies).map(InFlight.reply)
     }
 }

@@ -24,6 +24,8 @@ package final class SendQueue: Sendable {
     /// The tasks of this node that wait for a state of the replica, and the changes that the replica publishes.
     package let waiters = StateWaiters()
     package let changes: ChangeFeed
+    /// The answers that wait for the comparison with other builds.
+    let hidden = HiddenAnswers()
     package let throttle = Throttle()
     /// True while this node's calls should go to other members, because it has no replica with the state or is about to give it up.
     let isForwarding = Atomic<Bool>(false)
@@ -664,6 +666,7 @@ package final class SendQueue: Sendable {
         for waiting in untaken { waiting.fail(because: error) }
         questions.end(because: error)
         waiters.end(because: error)
+        hidden.end(because: .unknown(after: error))
         changes.end(because: error)
     }
 }

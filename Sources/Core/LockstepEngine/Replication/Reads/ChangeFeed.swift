@@ -20,6 +20,9 @@ package final class ChangeFeed: Sendable {
         /// The number of latest changes that are hidden, and the clients that they concern: nil if one concerns all.
         var hidden: UInt64 = 0
         var hiddenClients: Set<SessionKey>? = []
+        /// The last version whose changes readers may see, and the number of later changes; nil if there is no such limit.
+        var limit: UInt64?
+        var beyondLimit: UInt64 = 0
         /// The number of changes published before the first that is kept.
         var dropped: UInt64 = 0
         /// Changes up to and including this cursor may be missing.
@@ -40,7 +43,7 @@ package final class ChangeFeed: Sendable {
         var endOfLost: ChangeCursor { .end(of: lost.version, in: history) }
         var publishedEver: UInt64 { dropped + UInt64(kept.count) }
         /// The number of published changes that readers may see.
-        var shownEver: UInt64 { publishedEver - hidden }
+        var shownEver: UInt64 { publishedEver - max(hidden, beyondLimit) }
 
         /// Takes the readers to notify of a change that concerns all clients, or the given clients. Their order is
         /// always the same, so that a simulation repeats.
@@ -148,13 +151,14 @@ package final class ChangeFeed: Sendable {
                 state.bytes -= first.size
                 state.dropped += 1
             }
+            if state.limit != nil { state.beyondLimit = min(state.beyondLimit + 1, UInt64(state.kept.count)) }
             guard !isHeld.load(ordering: .relaxed) else {
                 state.hidden = min(state.hidden + 1, UInt64(state.kept.count))
                 state.hiddenClients = clients.flatMap { state.hiddenClients?.union($0) }
                 isHiding.store(true, ordering: .relaxed)
                 return ([], position)
             }
-            return (state.takeWaiting(for: clients), position)
+            return (state.limit == nil ? state.takeWaiting(for: clients) : [], position)
         }
         // Waiting readers have already been told of all earlier changes.
         for reader in waiting { reader.succeed(position) }
@@ -174,6 +178,19 @@ package final class ChangeFeed: Sendable {
             state.hidden = 0
             state.hiddenClients = []
             return (state.takeWaiting(for: clients), position)
+        }
+        for reader in waiting { reader.succeed(position) }
+    }
+
+    /// Hides the changes after a version, and reveals the earlier changes. Nil reveals all changes.
+    func limit(to version: UInt64?) {
+        let (waiting, position) = state.withLock { state in
+            let shown = state.shownEver
+            state.limit = version
+            let last = version ?? .max
+            let later = state.kept.suffix(Int(state.beyondLimit)).count { $0.cursor.version > last }
+            state.beyondLimit = UInt64(later)
+            return (state.shownEver > shown ? state.takeWaiting(for: nil) : [], Position.count(shown))
         }
         for reader in waiting { reader.succeed(position) }
     }
@@ -203,6 +220,7 @@ package final class ChangeFeed: Sendable {
             state.kept.removeAll()
             state.bytes = 0
             state.hidden = 0
+            state.beyondLimit = 0
             state.lost = cursor
             return state.takeWaiting(for: nil)
         }
@@ -215,7 +233,8 @@ package final class ChangeFeed: Sendable {
             state.failure = state.failure ?? error
             begin(&state)
             // The other replicas may never have run these updates.
-            state.kept.removeLast(Int(state.hidden))
+            state.kept.removeLast(Int(max(state.hidden, state.beyondLimit)))
+            state.beyondLimit = 0
             state.hidden = 0
             return (state.takeWaiting(for: nil), Position.count(state.publishedEver))
         }

@@ -14,7 +14,7 @@ package struct StateWaiter: Sendable {
     }
 
     /// Looks at the replica, and returns the waiter's outcome; nil if it goes on waiting.
-    fileprivate func outcome(at actor: AnyObject) -> PendingReply? {
+    func outcome(at actor: AnyObject) -> PendingReply? {
         let outcome = PendingReply()
         look(actor, outcome)
         return outcome.isAnswered ? outcome : nil
@@ -56,17 +56,19 @@ package final class StateWaiters: Sendable {
     }
 
     /// Checks the waiters' conditions after the replica has changed.
-    func look(at actor: AnyObject) {
+    func look(at actor: AnyObject, hidden: HiddenAnswers) {
         let waiters = state.withLock(\.waiters)
-        guard isHeld.load(ordering: .relaxed) else {
+        guard hidden.isHiding || isHeld.load(ordering: .relaxed) else {
             for waiter in waiters { waiter.look(at: actor) }
             return forgetAnswered()
         }
         for waiter in waiters {
             guard let outcome = waiter.outcome(at: actor) else { continue }
-            state.withLock { state in
-                state.held.hold(outcome, for: waiter.reply)
-                state.waiters.removeAll { $0.reply === waiter.reply }
+            state.withLock { $0.waiters.removeAll { $0.reply === waiter.reply } }
+            if hidden.isHiding {
+                hidden.give(outcome, to: waiter.reply)
+            } else {
+                state.withLock { $0.held.hold(outcome, for: waiter.reply) }
             }
         }
     }

@@ -9,12 +9,13 @@ package final class ActorRunner: RunnerHost {
     let log: any LogRunner
     let audit: any AuditRunner
     let canary: any CanaryRunner
+    let comparison: any ComparisonRunner
     let skipper: any MessageSkipper
 
     init(
         _ replica: any ActorMessageRunner, queries: any QueryRunner, leasedReads: any LeasedReadRunner,
         effects: any EffectRunner, log: any LogRunner, audit: any AuditRunner, canary: any CanaryRunner,
-        skipper: any MessageSkipper
+        comparison: any ComparisonRunner, skipper: any MessageSkipper
     ) {
         self.replica = replica
         self.queries = queries
@@ -23,6 +24,7 @@ package final class ActorRunner: RunnerHost {
         self.log = log
         self.audit = audit
         self.canary = canary
+        self.comparison = comparison
         self.skipper = skipper
     }
 

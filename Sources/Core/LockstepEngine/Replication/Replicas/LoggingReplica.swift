@@ -25,6 +25,12 @@ package protocol LoggingReplica: StatefulReplica {
     /// Whether each proposed holder has recorded its vote, by its place; empty unless the group waits for votes.
     var hasVoted: [Int: Bool] { get }
 
+    /// True while too few replicas have the state for a holder set.
+    var lacksHolders: Bool { get }
+
+    /// Tells the actor's replica whether the view mixes builds, once the beginning of that view is committed.
+    func planComparison(_ plan: BuildComparison.Plan?)
+
     /// Follows the catalogue's record of the group.
     func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member])
 

@@ -14,15 +14,18 @@ package struct OwnMessages {
     var unordered = UnorderedQueries()
     /// True if this member runs each update before the others.
     let isCanary: Bool
+    /// True if the canary holds the outcomes. While builds differ, its replica hides them for longer.
+    private let holdsOutcomes: Bool
     /// The word in which a canary notes the position that it runs; nil if this member notes none.
     let runningMark: RunningMark?
     /// At the canary, outcomes that may not be shown yet.
     var held = HeldAnswers()
 
-    init(member: Int, callers: WaitingCallers, isCanary: Bool, runningMark: RunningMark?) {
+    init(member: Int, callers: WaitingCallers, isCanary: Bool, mixesBuilds: Bool, runningMark: RunningMark?) {
         self.member = member
         self.callers = callers
         self.isCanary = isCanary
+        holdsOutcomes = isCanary && !mixesBuilds
         self.runningMark = runningMark
     }
 
@@ -38,7 +41,7 @@ package struct OwnMessages {
         delivered += 1
         guard isCanary else { return waiting }
         switch waiting {
-        case .reply(let reply): return .reply(held.hold(reply))
+        case .reply(let reply): return .reply(holdsOutcomes ? held.hold(reply) : reply)
         case .queries(let queries):
             unordered.add(ready: queries)
             return nil

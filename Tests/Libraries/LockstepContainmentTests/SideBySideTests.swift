@@ -1,0 +1,132 @@
+import LockstepShards
+import LockstepTesting
+import Synchronization
+import Testing
+
+private enum FirstLimit {
+    @Replicated distributed actor Till {
+        typealias Change = Int
+        private var balance = 100
+
+        distributed func withdraw(_ amount: Int) {
+            if amount <= 50 { balance -= amount }
+            publish(balance)
+        }
+
+        @Query distributed func rest() -> Int { balance }
+    }
+}
+
+private enum SecondLimit {
+    @Replicated distributed actor Till {
+        typealias Change = Int
+        private var balance = 100
+
+        distributed func withdraw(_ amount: Int) {
+            if amount <= 90 { balance -= amount }
+            publish(balance)
+        }
+
+        @Query distributed func rest() -> Int { balance }
+    }
+}
+
+@Suite("Two builds that run side by side", .timeLimit(.minutes(2)))
+struct SideBySideTests {
+    /// Returns the value of a call; nil if the replica was refilled while the call ran.
+    private func unlessRefilled<Value>(_ call: () async throws -> Value) async throws -> Value? {
+        do {
+            return try await call()
+        } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
+            return nil
+        }
+    }
+
+    @Test(
+        "No result, query, change or effect shows what only the minority of the builds has computed",
+        arguments: [false, true], [1, 2])
+    func minority(isDurable: Bool, upgraded: Int) async throws {
+        try await withTestCluster(of: 3, durable: isDurable) { cluster in
+            let performed = Mutex<Set<Int>>([])
+            let perform: @Sendable (Int) -> Void = { owed in performed.withLock { _ = $0.insert(owed) } }
+            var handles: [any ShardedHandle] = []
+            for name in cluster.names {
+                handles.append(
+                    try await MeterRelease.firstPrice.host(
+                        on: cluster[name], options: cluster.usualOptions, perform: perform))
+            }
+            for (place, name) in cluster.names.prefix(upgraded).enumerated() {
+                try await cluster.waitUntilReady()
+                handles[place] = try await MeterRelease.secondPrice.host(
+                    on: cluster.restart(name), options: cluster.usualOptions, perform: perform)
+            }
+            let new = try #require(handles[0] as? SecondPrice.Meter.Sharded)
+            let old = try #require(handles[2] as? FirstPrice.Meter.Sharded)
+            let price = upgraded == 1 ? 2 : 3
+            for key in ["ann", "bob", "cy", "dee"] {
+                try await cluster.waitUntilReady()
+                for quote in [{ try await new[key].quote(10) }, { try await old[key].quote(10) }] {
+                    #expect([nil, 10 * price].contains(try await unlessRefilled(quote)))
+                    try await cluster.waitUntilReady()
+                }
+                _ = try await unlessRefilled { try await new[key].bill(10) }
+                #expect([nil, 10 * price].contains(try await unlessRefilled { try await new[key].debt() }))
+                #expect([nil, 10 * price].contains(try await unlessRefilled { try await old[key].debt() }))
+                try await cluster.waitUntilReady()
+                #expect(try await [new[key].debt(), old[key].debt()] == [10 * price, 10 * price])
+            }
+            while performed.withLock(\.isEmpty) { try await Task.sleep(for: .milliseconds(5)) }
+            #expect(performed.withLock { $0 } == [10 * price])
+        }
+    }
+
+    @Test(
+        "The readers and waiters of the outvoted replica never see its state",
+        arguments: [GroupOptions.Execution.inline, .dedicatedThread], [false, true])
+    func watchers(execution: GroupOptions.Execution, usesCanary: Bool) async throws {
+        try await withTestCluster(of: 3) { cluster in
+            var options = GroupOptions()
+            options.execution = execution
+            options.usesCanary = usesCanary
+            options.build = 1
+            let old = try await cluster["a"].host("till", options: options) { FirstLimit.Till(actorSystem: $0) }
+            _ = try await cluster["b"].host("till", options: options) { FirstLimit.Till(actorSystem: $0) }
+            options.build = 2
+            let new = try await cluster["c"].host("till", options: options) { SecondLimit.Till(actorSystem: $0) }
+            try await new.withdraw(1)
+            var changes = new.group.changes.makeAsyncIterator()
+            async let awaited = new.group.wait { till in till.rest() == 99 ? nil : till.rest() }
+            try await old.withdraw(80)
+            try await old.withdraw(9)
+            if case .change(let balance, _)? = try await changes.next() { #expect(balance == 99) }
+            #expect([nil, 90].contains(try? await awaited))
+            try await cluster.waitUntilReady()
+            #expect(try await new.rest() == 90)
+        }
+    }
+
+    @Test("Builds that compute the same need no refill, and a new variable counts from the end of the upgrade")
+    func newVariable() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            for name in cluster.names {
+                try await MeterRelease.firstPrice.host(on: cluster[name], options: GroupOptions())
+            }
+            try await cluster.waitUntilReady()
+            let error = await #expect(throws: LockstepError.self) {
+                try await MeterRelease.countingAtOnce.host(on: cluster.restart("a"), options: GroupOptions())
+            }
+            #expect(error?.message.contains("mark it `@Since(2)`") == true)
+            for (step, name) in cluster.names.enumerated() {
+                let handle = try await MeterRelease.counting.host(on: cluster.restart(name), options: GroupOptions())
+                let meters = try #require(handle as? Counting.Meter.Sharded)
+                try await cluster.waitUntilReady()
+                let view = try cluster[name].membership.view.number
+                for key in ["ann", "bob", "cy", "dee"] {
+                    #expect(try await meters[key].use(1) == 2 * (step + 1))
+                    #expect(try await meters[key].useCount() == (name == "c" ? 1 : 0))
+                }
+                #expect(try cluster[name].membership.view.number == view)
+            }
+        }
+    }
+}
