@@ -130,6 +130,25 @@ struct UpgradeTests {
         }
     }
 
+    @Test("A member goes back to the previous release while other members still run it", arguments: ["a", "abc"])
+    func rollback(of stopped: String) async throws {
+        try await DurableCluster.with { cluster in
+            var shops: [First.Shop.Handle] = []
+            for node in try await cluster.start("abc") {
+                shops.append(try await node.hostShop { First.Shop(actorSystem: $0) })
+            }
+            try await shops[0].receive(Order(dozens: 3))
+            await cluster.stop("a")
+            try await cluster.startShop { Second.Shop(actorSystem: $0) }.receive(Order(dozens: 1))
+            await cluster.stop(stopped)
+            shops = []
+            for node in try await cluster.start(stopped).reversed() {
+                shops.append(try await node.hostShop { First.Shop(actorSystem: $0) })
+            }
+            for shop in shops { #expect(try await shop.stock() == 48) }
+        }
+    }
+
     @Test("An incompatible release is refused, and changes no file")
     func incompatible() async throws {
         try await withFirstRelease { cluster in

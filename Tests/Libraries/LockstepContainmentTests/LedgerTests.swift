@@ -42,9 +42,11 @@ private final class Operator {
     }
 
     func takeStep(_ step: Int) async throws {
-        // The level never falls, so the release of the next level comes late.
-        let choices: [MeterRelease] =
-            [.firstPrice, .secondPrice, .secondPrice, .rekeyed] + (step > 8 ? [.counting] : [])
+        // The next level comes late, because no earlier release starts after it. Two prices and two levels at once can leave
+        // the state with one member whose snapshots the others cannot read.
+        let hasNextLevel = releases.values.contains(.counting) || step > 8 && !releases.values.contains(.secondPrice)
+        let changed: MeterRelease = hasNextLevel ? .counting : .secondPrice
+        let choices = [.firstPrice, changed, changed, .rekeyed]
         let release = try #require(choices.randomElement(using: &random))
         let name = try #require(cluster.names.randomElement(using: &random))
         switch Int.random(in: 0..<8, using: &random) {
@@ -69,7 +71,7 @@ private final class Operator {
     private func restart(_ names: [String], in release: MeterRelease) async throws {
         do {
             try await start(Dictionary(uniqueKeysWithValues: names.map { ($0, release) }))
-        } catch let error as LockstepError where [.schemaMismatch, .incompatible].contains(error.code) {
+        } catch let error as LockstepError where [.schemaMismatch, .incompatible, .excluded].contains(error.code) {
             try await start(releases.filter { names.contains($0.key) })
         }
     }

@@ -175,20 +175,20 @@ struct MigrationTests {
     @Test("A value that `down` would change waits for the end of the upgrade, and arrives unchanged")
     func wrongInverse() async throws {
         try await withTestCluster(of: 3) { cluster in
-            // The members send the messages of the shards in turn, and the second member those of the first shard.
-            let first = try cluster["a"].membership.view.members[1].name
+            // The members send the messages of the shards in turn, and the last member those of the first shard.
+            let sender = try cluster["a"].membership.view.members[2].name
             let wrong = release { WrongInverse.Ledger(actorSystem: $0) }
             let members = try await Members(of: cluster, shards: 2, isDurable: false) { node, shards, options in
-                try await (node.configuration.name == first ? wrong : inEuros)(node, shards, options)
+                try await (node.configuration.name == sender ? wrong : inEuros)(node, shards, options)
             }
-            let ledger = try #require(members.handles[first] as? WrongInverse.Ledger.Sharded)
+            let ledger = try #require(members.handles[sender] as? WrongInverse.Ledger.Sharded)
             async let transfer: Void = ledger.transfer(5, from: "b", to: "a")
             let lender = try await ledger.shards.shard(0)
             while try await lender.group.status().timers == 0 { try await Task.sleep(for: .milliseconds(10)) }
-            for name in cluster.names where name != first { try await members.restart(name, in: inCents) }
+            for name in cluster.names where name != sender { try await members.restart(name, in: inCents) }
             try await transfer
-            try await members.restart(first, in: inCents)
-            #expect(try await members[first].balances(of: ["a", "b"]) == [5, -5])
+            try await members.restart(sender, in: inCents)
+            #expect(try await members[sender].balances(of: ["a", "b"]) == [5, -5])
         }
     }
 

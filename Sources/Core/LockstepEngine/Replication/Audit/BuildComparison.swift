@@ -4,9 +4,9 @@ import LockstepProtocol
 ///
 /// A round begins with a request in the group's order. Each replica reports the hashes that it has at that position, and shows the
 /// updates before the position once the reports agree. `docs/internals/divergence.md` has the rules.
-package struct BuildComparison {
+struct BuildComparison {
     /// The replicas of a view that mixes builds.
-    package struct Plan: Sendable {
+    struct Plan: Sendable {
         let view: UInt64
         /// The replicas, by their places.
         let members: [ClusterView.Member]

@@ -492,6 +492,13 @@ struct CatalogueEntry: Codable, Sendable {
         return sources.isEmpty || sources.contains { $0.schema.level <= host.schema.level }
     }
 
+    /// The reason why a durable group lacks holders although it has spares; nil if that is not the case.
+    var suspensionByLevel: String? {
+        guard durable?.stage == .catchingUp, !hosts.values.allSatisfy(canReadState) else { return nil }
+        return
+            "only members of a later release have its state, which the other members cannot read; upgrade those members"
+    }
+
     /// True if a view has to begin for the group to have other replicas.
     func wantsView(in view: ClusterView) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }

@@ -57,7 +57,7 @@ extension DataDirectory {
             expected: rules.contains(.directories) ? configuration.expecting : 1,
             shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
             lastSet: vote.sets.last,
-            loadableEnd: history.mayBeLoaded(by: log.build) ? history.end : nil,
+            loadableEnd: log.mayLoad(history) ? history.end : nil,
             wasUpgraded: log.isNewRelease || history.stored.wasUpgraded)
     }
 }

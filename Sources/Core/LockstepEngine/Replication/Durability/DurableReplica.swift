@@ -78,14 +78,14 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         case message(KeptMessage, InFlight?)
         case queries([OutgoingQuery])
         case call(MemberCall)
-        case runsEffects(Bool)
-        case comparison(BuildComparison.Plan?)
+        /// An instruction for the actor's replica that must follow the earlier entries.
+        case command(@Sendable (ActorRunner) -> Void)
 
         var bytes: Int {
             switch self {
             case .record(let record, _): 128 + record.bytes.count
             case .message(let message, _): 128 + message.payload.count
-            case .queries, .call, .runsEffects, .comparison: 0
+            case .queries, .call, .command: 0
             }
         }
 
@@ -96,7 +96,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
             case .message(_, let waiting): waiting?.fail(unknown, queries: error)
             case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
-            case .call, .runsEffects, .comparison: break
+            case .call, .command: break
             }
         }
 
@@ -106,8 +106,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             case .message(let message, let waiting): message.withMessage { runner.replica.run($0, waiting) }
             case .queries(let queries): runner.queries.answer(queries)
             case .call(let call): runner.queries.serve(call)
-            case .runsEffects(let runsEffects): runner.effects.setRunsEffects(runsEffects)
-            case .comparison(let plan): runner.comparison.begin(plan)
+            case .command(let body): body(runner)
             }
         }
     }
@@ -275,7 +274,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             switch step {
             case .record(let record, _): runner.command { $0?.log.run(record, [], within: nil) }
             case .message(let message, _): runner.command { $0?.replica.execute(message) }
-            case .call, .runsEffects, .comparison: steps.append(step)
+            case .call, .command: steps.append(step)
             case .queries: break
             }
         }
@@ -440,11 +439,14 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         if isIdle || session == nil {
             actorEffects.setRunsEffects(runsEffects)
         } else {
-            hold(.runsEffects(runsEffects))
+            hold(.command { $0.effects.setRunsEffects(runsEffects) })
         }
     }
 
-    package func planComparison(_ plan: BuildComparison.Plan?) { hold(.comparison(plan)) }
+    package func commandOnceCommitted(_ body: @escaping @Sendable (ActorRunner) -> Void) {
+        hold(.command(body))
+        queue.mark()
+    }
 
     package func driveEffects() -> Int64? {
         guard isLive else { return nil }

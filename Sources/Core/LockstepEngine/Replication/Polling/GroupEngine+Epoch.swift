@@ -48,16 +48,21 @@ extension GroupEngine {
     private func planComparison() {
         guard let active else { return }
         let plan = BuildComparison.Plan(active.value.part, in: active.value.view)
-        if let durable { return durable.planComparison(plan) }
-        features.runner?.command { $0?.comparison.begin(plan) }
+        commandInOrder { $0.comparison.begin(plan) }
+    }
+
+    /// Runs a closure on the actor's thread, after the delivered messages.
+    private func commandInOrder(_ body: @escaping @Sendable (ActorRunner) -> Void) {
+        if let durable { return durable.commandOnceCommitted(body) }
+        features.runner?.command { if let runner = $0 { body(runner) } }
     }
 
     /// Lets a replica that was given its state take part in the comparison of builds. Returns the reply that gets an answer when the
     /// replica has agreed with the others; nil if the group cannot wait for that.
     mutating func joinComparison() -> PendingReply? {
-        guard let runner = features.runner else { return nil }
+        guard features.runner != nil else { return nil }
         let agreement = PendingReply()
-        runner.command { $0?.comparison.join(agreement) }
+        commandInOrder { $0.comparison.join(agreement) }
         guard let active, active.value.part.mixesBuilds, !active.value.isSuspended, durable?.lacksHolders != true else {
             return nil
         }

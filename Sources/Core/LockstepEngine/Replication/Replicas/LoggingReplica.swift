@@ -28,8 +28,8 @@ package protocol LoggingReplica: StatefulReplica {
     /// True while too few replicas have the state for a holder set.
     var lacksHolders: Bool { get }
 
-    /// Tells the actor's replica whether the view mixes builds, once the beginning of that view is committed.
-    func planComparison(_ plan: BuildComparison.Plan?)
+    /// Runs a closure on the actor's thread, after the delivered entries are committed and have run.
+    func commandOnceCommitted(_ body: @escaping @Sendable (ActorRunner) -> Void)
 
     /// Follows the catalogue's record of the group.
     func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member])

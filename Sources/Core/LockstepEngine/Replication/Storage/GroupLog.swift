@@ -24,6 +24,8 @@ package final class GroupLog: Sendable {
     let build: UInt64
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool
+    /// A snapshot that this release cannot read, after a rollback. The state must then come from another member.
+    private let snapshotOfLaterLevel: Snapshot?
     package let crashNote: CrashNote?
     let policy: GroupOptions.SnapshotPolicy
     let weighing = Mutex(Weighing())
@@ -75,6 +77,7 @@ package final class GroupLog: Sendable {
         formerSchema = former
         var release = former.map { ReleaseCheck(CallCheck(schema, after: [$0]), of: group, against: stored) }
         let damage = try release?.verify(&reader, for: build, decode: decode) ?? reader.verify()
+        snapshotOfLaterLevel = release?.snapshotOfLaterLevel
         crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
         let poison = try crashNote.flatMap { try Poison(notedIn: $0, of: reader) }
         if let poison {
@@ -163,9 +166,18 @@ package final class GroupLog: Sendable {
         state.withLock { $0.poison = nil }
     }
 
+    /// Returns the least version of a snapshot from which this build may load a history of this log.
+    func firstLoadableVersion(of history: GroupHistory) -> UInt64 {
+        let isUnreadable = snapshotOfLaterLevel != nil && history.snapshots.last == snapshotOfLaterLevel
+        return max(history.lastVersion(foreignTo: build), isUnreadable ? history.snapshotVersion + 1 : 0)
+    }
+
+    /// Returns true if this build may load a history of this log from its last snapshot.
+    func mayLoad(_ history: GroupHistory) -> Bool { firstLoadableVersion(of: history) <= history.snapshotVersion }
+
     /// Returns the reason why the replica cannot be loaded from a history of this log; nil if it can.
     func obstacle(in history: GroupHistory) -> LogOffer.Obstacle? {
-        guard history.mayBeLoaded(by: build) else { return .otherRelease }
+        guard mayLoad(history) else { return .otherRelease }
         return poison.flatMap { history.skips.avoids($0.entry) ? nil : .crash($0.entry) }
     }
 
@@ -174,7 +186,7 @@ package final class GroupLog: Sendable {
     /// Hosting a group raises its level. If only some groups refused this release, neither release could start afterwards.
     package var needsStateOfOtherRelease: Bool {
         let history = reader.history
-        guard history.mayBeLoaded(by: build) else { return true }
+        guard mayLoad(history) else { return true }
         let previous = history.stored.build
         guard BuildID.differ(previous, build) else { return false }
         let manifest = node.store.manifest

@@ -68,7 +68,7 @@ extension GroupLog {
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, lastSnapshot: history.snapshots.last?.position ?? LogPosition(),
-            lastForeignVersion: history.lastVersion(foreignTo: build), poison: poison, retention: policy.retention,
+            lastForeignVersion: firstLoadableVersion(of: history), poison: poison, retention: policy.retention,
             acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             keptBytes: node.diskWatch.budget?.history,

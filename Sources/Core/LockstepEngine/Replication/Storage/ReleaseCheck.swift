@@ -7,6 +7,8 @@ package struct ReleaseCheck {
     private let stored: StoredGroup
     private let calls: CallCheck
     private var parts = LoggedParts()
+    /// The last snapshot, if a release of a higher level has written it while the group was still at this release's level.
+    private(set) var snapshotOfLaterLevel: Snapshot?
 
     package init(_ calls: CallCheck, of group: GroupID, against stored: StoredGroup) {
         self.calls = calls
@@ -30,6 +32,11 @@ package struct ReleaseCheck {
         try check(level: stored.vote.level)
         let damage = try reader.verify()
         guard let snapshot = reader.history.snapshots.last else { return damage }
+        var state = try LoggedState(snapshot, in: reader)
+        guard state.header.level <= schema.level else {
+            snapshotOfLaterLevel = snapshot
+            return damage
+        }
         // Otherwise the state comes from another member, and these entries never run here.
         if reader.history.mayBeLoaded(by: build) {
             parts = try LoggedParts(after: snapshot, in: reader)
@@ -39,9 +46,7 @@ package struct ReleaseCheck {
                     "\(problem), after the last snapshot; the previous release writes a later one when it stops")
             }
         }
-        var state = try LoggedState(snapshot, in: reader)
         state.callCheck = calls
-        try check(level: state.header.level)
         do {
             try decode(state)
         } catch let error as LockstepError where error.code == .decodingFailed {
