@@ -175,8 +175,8 @@ struct MigrationTests {
     @Test("A value that `down` would change waits for the end of the upgrade, and arrives unchanged")
     func wrongInverse() async throws {
         try await withTestCluster(of: 3) { cluster in
-            // The members send the messages of the shards in turn, and the last member those of the first shard.
-            let sender = try cluster["a"].membership.view.members[2].name
+            // The members send the messages of the shards in turn, and the second member those of the second shard.
+            let sender = try cluster["a"].membership.view.members[1].name
             let wrong = release { WrongInverse.Ledger(actorSystem: $0) }
             let members = try await Members(of: cluster, shards: 2, isDurable: false) { node, shards, options in
                 try await (node.configuration.name == sender ? wrong : inEuros)(node, shards, options)

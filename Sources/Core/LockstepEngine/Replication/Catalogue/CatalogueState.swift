@@ -642,12 +642,15 @@ package struct GroupPart: Sendable {
     /// The time at which a durable group has begun within this view; nil if it has begun earlier, or with the view.
     var recoveryTime: Timestamp?
 
-    /// The place of the replica that runs the timers and the effects; nil if no replica sends. The shards of an actor take the senders in
-    /// turn, so that the members share that work.
-    var performer: Int? {
+    /// Returns the place of the replica that runs a group's timers and effects; nil if no replica sends. The shards of an actor, whose
+    /// names end in their index, take the senders in turn, so that the members share that work.
+    func performer(of group: GroupID) -> Int? {
         let senders = Array(layout.senders)
-        guard !senders.isEmpty, schemas.allSatisfy({ $0.keyedMaps != nil }) else { return senders.first }
-        return senders[groupNumber % senders.count]
+        guard !senders.isEmpty, let index = group.name.split(separator: "/").dropFirst().last.flatMap({ UInt16($0) })
+        else {
+            return senders.first
+        }
+        return senders[Int(index) % senders.count]
     }
 
     /// True if the replicas run different builds of the actor.

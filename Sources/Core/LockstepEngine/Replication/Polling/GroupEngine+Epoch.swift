@@ -84,7 +84,7 @@ extension GroupEngine {
             }
         }
         queue.open(ring, in: view, part)
-        setRunsEffects(part.performer == part.layout.me)
+        setRunsEffects(part.performer(of: group) == part.layout.me)
         serveEarly()
     }
 
