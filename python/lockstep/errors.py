@@ -43,7 +43,7 @@ class SchemaMismatch(LockstepError):
 
 
 class SessionExpired(LockstepError):
-    """A group has ended the session of this client. Open the group again."""
+    """A group has ended the session of this client. The next call opens another session."""
 
 
 class HoldLost(LockstepError):
