@@ -21,7 +21,7 @@ extension ActorDescription {
             """
     }
 
-    /// Returns true if the state is copied before a method runs. An actor by key always runs on a copy.
+    /// Returns true if a method is rolled back if it throws. An actor by key always runs on a copy.
     private func isAtomic(_ method: MethodDescription) -> Bool {
         // In a shard, any method throws if it uses a key that it has not named.
         method.kind == .update && keyType == nil && !checksBeforeChanging && (method.canThrow || isSharded)
@@ -33,8 +33,15 @@ extension ActorDescription {
     /// The local function that runs a method, and restores the properties if the method throws.
     private var atomicFunction: [String] {
         guard methods.contains(where: { $0.elements.contains(where: isAtomic) }) else { return [] }
-        let copies = properties.flatMap { $0.lines { $0.isConstant ? [] : ["let p\($0.index) = self.\($0.name)"] } }
-        let body = copies + [assignments.inBraces(after: "return try self.actorSystem.attempt(method)")]
+        let copies = properties.flatMap { property in
+            property.lines {
+                $0.hasUndoLog
+                    ? ["self.\($0.name).beginUndoLog()", "defer { self.\($0.name).endUndoLog() }"]
+                    : $0.isConstant ? [] : ["let p\($0.index) = self.\($0.name)"]
+            }
+        }
+        let restoring = assignments { $0.hasUndoLog ? "self.\($0.name).rollBack()" : $0.assignment }
+        let body = copies + [restoring.inBraces(after: "return try self.actorSystem.attempt(method)")]
         return [body.inBraces(after: "func atomically<Value>(_ method: () throws -> Value) throws -> Value")]
     }
 }

@@ -20,6 +20,9 @@ struct PropertyDescription {
     /// The key type of a keyed map, as spelled.
     var keyType: String?
 
+    /// True if the property takes back its own changes. Beginning an undo log would run an observer.
+    var hasUndoLog: Bool { isKeyedMap && !isConstant && !isObserved }
+
     /// The name in snapshots: that of the earliest release.
     var storedName: String { oldName ?? name.withoutBackticks }
 

@@ -32,19 +32,20 @@ extension ActorDescription {
         let read = properties.flatMap { property in property.lines { [$0.reading] } }
         let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
         let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")
-        let body = [level, migratedMaps, migrated, read, readShard, assignments, restoreShard].flatMap(\.self)
+        let body = [level, migratedMaps, migrated, read, readShard, assignments(\.assignment), restoreShard].flatMap(
+            \.self)
         return """
             /// Replaces the replicated properties by those of a snapshot, or throws and changes nothing.
             \(body.inBraces(after: "\(access)func readState(from reader: inout Lockstep.StateReader) throws"))
             """
     }
 
-    /// The statements that give each variable the value that is named by its index.
-    var assignments: [String] {
+    /// Returns the statements that assign each variable.
+    func assignments(_ statement: (PropertyDescription) -> String) -> [String] {
         // Observers may change other properties, so properties without observers come last.
-        let observed = properties.flatMap { property in property.lines { $0.isObserved ? [$0.assignment] : [] } }
+        let observed = properties.flatMap { property in property.lines { $0.isObserved ? [statement($0)] : [] } }
         let plain = properties.flatMap { property in
-            property.lines { $0.isObserved || $0.isConstant ? [] : [$0.assignment] }
+            property.lines { $0.isObserved || $0.isConstant ? [] : [statement($0)] }
         }
         return observed + plain
     }
@@ -69,5 +70,5 @@ extension PropertyDescription {
             : "let p\(index) = try reader.read(\(label), or: self.\(name))"
     }
 
-    fileprivate var assignment: String { "self.\(name) = p\(index)" }
+    var assignment: String { "self.\(name) = p\(index)" }
 }

@@ -49,8 +49,7 @@ package struct CallCheck: Sendable {
         LockstepError(
             .schemaMismatch,
             """
-            This release cannot run \(work): \(schema.type) \(problem). Run a release that can until that work is done; for a \
-            durable group, then call `group.takeSnapshot()` on each member.
+            This release cannot run \(work): \(schema.type) \(problem). Run a release that can until that work is done.
             """)
     }
 

@@ -22,6 +22,10 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     /// The log for refused writes; nil unless the map is in a shard, where only keyed methods may change entries.
     @usableFromInline var shardLog: ShardLog?
 
+    /// The entries that the running method has replaced, the oldest first. A copy of the map would cost each update a path of its tree.
+    @usableFromInline var undoLog: [(key: Key, digest: UInt64, value: Value?)] = []
+    @usableFromInline var keepsUndoLog = false
+
     /// Creates an empty map.
     @inlinable public init() {}
 
@@ -69,7 +73,25 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     mutating func take(_ key: Key) -> (Place?, Value?) {
         guard let digest = permitted(key, toChange: true) else { return (nil, nil) }
         let (place, value) = entries.take(key, digest: digest)
+        if keepsUndoLog { undoLog.append((key, digest, value)) }
         return (place, value)
+    }
+
+    /// Lets ``rollBack()`` take back the changes from now on. Only generated code calls this method.
+    @_documentation(visibility: internal)
+    @inlinable public mutating func beginUndoLog() { keepsUndoLog = true }
+
+    /// Takes back the changes since ``beginUndoLog()``.
+    @_documentation(visibility: internal)
+    public mutating func rollBack() {
+        while let (key, digest, value) = undoLog.popLast() { entries[key, digest: digest] = value }
+    }
+
+    /// Keeps the changes since ``beginUndoLog()``.
+    @_documentation(visibility: internal)
+    @inlinable public mutating func endUndoLog() {
+        keepsUndoLog = false
+        undoLog.removeAll(keepingCapacity: undoLog.count <= 16)
     }
 
     @inlinable
@@ -84,7 +106,7 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     /// Removes all entries. A method of a sharded actor may do that only while ``LocalKeys/containsAll`` is true.
     public mutating func removeAll() {
         KeyScope.noteWriteOfAllKeys()
-        if KeyScope.reachesAll { entries.removeAll() } else { removeAll { _ in true } }
+        if KeyScope.reachesAll, !keepsUndoLog { entries.removeAll() } else { removeAll { _ in true } }
     }
 
     /// Returns the index of the first entry whose key is not before a position.

@@ -1,8 +1,7 @@
 extension Group {
-    /// Writes a snapshot of a durable group on this node now, and returns its version. Updates go on meanwhile.
+    /// Writes a snapshot of a durable group on this node now, and returns its version. Updates continue meanwhile.
     ///
-    /// A restart runs only the updates after the last snapshot. So take one on each member before a release that
-    /// removes a method.
+    /// A restart runs only the updates after the last snapshot. A node that leaves takes a snapshot automatically.
     ///
     /// - Parameter whole: True to write the whole state instead of a delta, which frees the space of removed entries sooner.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/unsupported`` if the group is not durable,

@@ -73,6 +73,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var skipError: LockstepError?
         var isReplaying = false
         var resultsHash: UInt64?
+        /// The version of the last update in which a method was ready to be rolled back.
+        var attemptedVersion: UInt64?
         /// The number of methods that have begun in the running entry of a log; nil in a group in memory.
         var callsOfEntry: UInt64?
         /// The numbers of that entry's calls that have crashed the members, and the calls that were skipped for that reason.
@@ -317,6 +319,9 @@ public final class LockstepSystem: DistributedActorSystem {
         if resultsHash != nil { noteForComparison(["error": error.comparableName]) }
     }
 
+    /// True if a method of the last update has kept the previous state for a rollback.
+    var hasAttemptedLastUpdate: Bool { running.value.attemptedVersion == version }
+
     /// The cursor of the last published change.
     var lastCursor: ChangeCursor { running.value.lastChanges.cursor(in: running.value.context.history) }
 
@@ -374,7 +379,11 @@ public final class LockstepSystem: DistributedActorSystem {
     package var isAttempting: Bool { running.value.attempt != nil }
 
     @usableFromInline
-    func beginAttempt() { running.value.attempt = Attempt() }
+    func beginAttempt() {
+        let version = version
+        running.value.attempt = Attempt()
+        running.value.attemptedVersion = version
+    }
 
     @usableFromInline
     func commitAttempt() throws {

@@ -168,7 +168,13 @@ final class ActorInstance<Actor: ReplicatedActor> {
     /// Reports the method that has just ended if it took long, and starts the timing of the next method.
     @inline(__always)
     func reportIfSlow(_ method: UInt32) {
-        if watch.endTiming() { watch.reportSlow(method, isReplaying: system.isReplaying) }
+        if watch.endTiming() { reportSlow(method) }
+    }
+
+    private func reportSlow(_ method: UInt32) {
+        watch.reportSlow(method, isReplaying: system.isReplaying) {
+            system.hasAttemptedLastUpdate ? actor.inIsolation(InstanceState<Actor>.capture(of:)).largeProperties : []
+        }
     }
 }
 

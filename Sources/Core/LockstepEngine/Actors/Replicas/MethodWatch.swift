@@ -52,7 +52,9 @@ final class MethodWatch {
     func watchCopies(of state: inout CapturedState) { copies.watch(&state) }
 
     /// Counts and logs the method that ``endTiming()`` has found slow.
-    func reportSlow(_ method: UInt32, isReplaying: Bool) {
+    ///
+    /// - Parameter copiedForRollback: Returns the fixes for the large collections of which the method has kept the previous values.
+    func reportSlow(_ method: UInt32, isReplaying: Bool, copiedForRollback: () -> [String]) {
         pace.forget(method)
         guard !isReplaying else { return }
         metrics.noteSlow()
@@ -61,6 +63,14 @@ final class MethodWatch {
             return logger.warning(
                 "an update took long, probably to copy a large standard collection that a snapshot or a hash was reading",
                 metadata: ["fix": "\(fix)", "milliseconds": "\(duration / 1_000_000)"])
+        }
+        if case let fixes = copiedForRollback(), !fixes.isEmpty {
+            return logger.warning(
+                "an update took long, probably to copy a large standard collection, which a method that can throw needs for its rollback",
+                metadata: [
+                    "method": "\(schema.name(ofMethod: method))", "fix": "\(fixes.joined(separator: "; "))",
+                    "milliseconds": "\(duration / 1_000_000)",
+                ])
         }
         let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =

@@ -70,8 +70,7 @@ package struct ReleaseCheck {
         throw LockstepError(
             .schemaMismatch,
             """
-            This release cannot catch up on "\(group)": \(problem). Catch up with the release of the other members, and call \
-            `group.takeSnapshot()` on all members before the upgrade.
+            This release cannot catch up on "\(group)": \(problem). Run a release that can run the updates of the other members.
             """)
     }
 
