@@ -6,8 +6,10 @@ import Synchronization
 
 /// Samples the memory of the process, and lets a node's groups refuse new updates at the limit.
 final class MemoryWatch: Sendable {
-    private static let period = Duration.milliseconds(100)
-    private static let samplesPerTrim = 20
+    private static let periods = Duration.milliseconds(5)...Duration.milliseconds(100)
+    /// The fastest growth that the samples are to keep up with, in bytes per millisecond.
+    private static let growthMax = 2 << 20
+    private static let trimPeriod = Duration.seconds(2)
 
     let limitBytes: Int
     private let registry: GroupRegistry
@@ -49,11 +51,13 @@ final class MemoryWatch: Sendable {
         // share is limited, because larger entries would not fit into them.
         var allocatedAtLimit: Int?
         var gapBytes = 0
-        for sample in 0... {
+        var nextTrim = now()
+        while true {
             let wakes = sleeper.wakes
             if isStopped.load(ordering: .sequentiallyConsistent) { return }
             if isAtLimit, allocatedAtLimit == nil { allocatedAtLimit = lockstep_heap_allocated_bytes() }
-            if let allocatedAtLimit, sample.isMultiple(of: Self.samplesPerTrim) {
+            if let allocatedAtLimit, now() >= nextTrim {
+                nextTrim = Self.trimPeriod.deadline
                 // Freed memory stays resident until the allocator returns it to the kernel.
                 if isAtLimit { lockstep_trim_heap() }
                 gapBytes = min(max(0, allocatedAtLimit - lockstep_heap_allocated_bytes()), limitBytes / 6)
@@ -65,8 +69,15 @@ final class MemoryWatch: Sendable {
                 }
                 note(usedBytes: bytes - gapBytes)
             }
-            sleeper.sleep(since: wakes, until: Self.period.deadline)
+            sleeper.sleep(since: wakes, until: period.deadline)
         }
+    }
+
+    /// The time until the next sample. It shrinks with the spare memory, so that fast growth does not pass far beyond the limit.
+    private var period: Duration {
+        guard !isAtLimit else { return Self.periods.upperBound }
+        let untilFull = Duration.milliseconds(registry.spareMemoryBytes.load(ordering: .relaxed) / Self.growthMax)
+        return min(max(untilFull, Self.periods.lowerBound), Self.periods.upperBound)
     }
 
     /// Applies a sample to all groups.
