@@ -46,6 +46,13 @@ extension MacroDiagnostic {
         .removing(attribute)
     }
 
+    static func observedWithRollback(_ name: TokenSyntax) -> MacroDiagnostic {
+        MacroDiagnostic(
+            "observed-with-rollback", at: name,
+            "the rollback of a method that throws would run the observer of '\(name.text)'; move its code into the methods"
+        )
+    }
+
     static func lazy(_ modifier: DeclModifierSyntax) -> MacroDiagnostic {
         MacroDiagnostic(
             "lazy", at: modifier,

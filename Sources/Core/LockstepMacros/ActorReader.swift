@@ -25,6 +25,9 @@ struct ActorReader {
     /// The methods that differ from others in nothing but the result.
     private var ambiguous: Set<String> = []
 
+    /// The stored properties that have `willSet` or `didSet`.
+    private var observedNames: [TokenSyntax] = []
+
     private struct NamedMethod {
         let method: MethodDescription
         let token: TokenSyntax
@@ -69,6 +72,12 @@ struct ActorReader {
         self = next
     }
 
+    /// Reports the observed properties of an actor whose updates are rolled back by assignments.
+    private mutating func checkObservers() {
+        guard actor.hasAtomicMethods else { return }
+        for name in observedNames { report(.observedWithRollback(name)) }
+    }
+
     private mutating func readMembers() {
         let members = read(declaration.memberBlock.members)
         actor.methods = members.methods
@@ -78,12 +87,15 @@ struct ActorReader {
         checkAccess()
         checkLevel()
         checkMigratedMaps()
+        checkObservers()
         if let key = attribute.spelledKey {
             for diagnostic in KeyedActorDiagnostics(declaration, key: key).all { report(diagnostic) }
             actor.properties.append(.element(ActorStateExpansion(actor: actor).keyedMap(index: propertyCount)))
             actor.methods = actor.methods.map { $0.map(\.ofKeyedActor) }
         } else if actor.isSharded {
-            for diagnostic in KeyedDiagnostics(declaration).all { report(diagnostic) }
+            for diagnostic in KeyedDiagnostics(declaration, rollsBack: !actor.checksBeforeChanging).all {
+                report(diagnostic)
+            }
         }
     }
 
@@ -223,6 +235,7 @@ extension ActorReader {
             isConstant: variable.isConstant,
             isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap,
             migrations: binding.isKeyedMap || actor.keyType != nil ? variable.migrations : [], keyType: binding.keyType)
+        if property.isObserved { observedNames.append(name) }
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {
             report(.sameLabel(property, at: name))

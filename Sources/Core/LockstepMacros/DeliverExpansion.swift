@@ -27,12 +27,15 @@ extension ActorDescription {
         method.kind == .update && keyType == nil && !checksBeforeChanging && (method.canThrow || isSharded)
     }
 
+    /// True if some method is rolled back if it throws.
+    var hasAtomicMethods: Bool { methods.contains { $0.elements.contains(where: isAtomic) } }
+
     /// True if an actor by key exists only after a method that is marked `@Creates`.
     var needsCreation: Bool { methods.contains { $0.elements.contains(where: \.creates) } }
 
     /// The local function that runs a method, and restores the properties if the method throws.
     private var atomicFunction: [String] {
-        guard methods.contains(where: { $0.elements.contains(where: isAtomic) }) else { return [] }
+        guard hasAtomicMethods else { return [] }
         let copies = properties.flatMap { property in
             property.lines {
                 $0.hasUndoLog

@@ -20,8 +20,8 @@ struct PropertyDescription {
     /// The key type of a keyed map, as spelled.
     var keyType: String?
 
-    /// True if the property takes back its own changes. Beginning an undo log would run an observer.
-    var hasUndoLog: Bool { isKeyedMap && !isConstant && !isObserved }
+    /// True if the property takes back its own changes.
+    var hasUndoLog: Bool { isKeyedMap && !isConstant }
 
     /// The name in snapshots: that of the earliest release.
     var storedName: String { oldName ?? name.withoutBackticks }

@@ -65,6 +65,11 @@ struct SkipTests {
         #expect(untried.skipped.isEmpty && Array(untried.loadable.keys) == [2])
         let crashed = LogChoice(among: [1: offer(.crash(early)), 2: offer(.crash(late))])
         #expect(crashed.skipped == [late] && Array(crashed.loadable.keys) == [2])
+        var pending = [1: offer(nil), 2: offer(nil), 3: offer(nil)] as [UInt64: LogOffer]
+        for (directory, level) in [1: 2, 2: 1, 3: 1] as [UInt64: Int] { pending[directory]?.levelIfPending = level }
+        #expect(LogChoice.sources(among: [1, 2, 3], of: pending) == [2])
+        pending[3]?.levelIfPending = nil
+        #expect(LogChoice.sources(among: [1, 2, 3], of: pending) == [3])
         #expect(LogChoice(among: [1: offer(.otherRelease)]).problem?.contains("Start that release") == true)
     }
 

@@ -105,6 +105,29 @@ struct SideBySideTests {
         }
     }
 
+    @Test("After a crash of all members, a replica for whose comparison no call has waited gives no member its state")
+    func uncomparedReplica() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            @Sendable func host(_ release: MeterRelease, on name: String) async throws -> any ShardedHandle {
+                var options = cluster.usualOptions
+                options.sends = name != "c"
+                return try await release.host(on: cluster[name], options: options)
+            }
+            var handle = try await host(.firstPrice, on: "a")
+            _ = try await host(.firstPrice, on: "b")
+            _ = try await host(.secondPrice, on: "c")
+            try await cluster.waitUntilReady()
+            #expect(try await #require(handle as? FirstPrice.Meter.Sharded)["ann"].use(10) == 20)
+            try await cluster.restart()
+            _ = try await host(.secondPrice, on: "c")
+            async let upgraded = host(.secondPrice, on: "b")
+            handle = try await host(.firstPrice, on: "a")
+            _ = try await upgraded
+            try await cluster.waitUntilReady()
+            #expect(try await #require(handle as? FirstPrice.Meter.Sharded)["ann"].debt() == 20)
+        }
+    }
+
     @Test("Builds that compute the same need no refill, and a new variable counts from the end of the upgrade")
     func newVariable() async throws {
         try await withTestCluster(of: 3) { cluster in

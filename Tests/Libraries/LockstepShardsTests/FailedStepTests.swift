@@ -52,6 +52,27 @@ distributed actor Bookings {
     distributed func chargeWithoutKey(_ guest: String) { charges[perform(guest)] = guest }
 }
 
+/// Runs in the first handler of a ``Traveller``, with the version of its update.
+private let onFirstOutcome = Mutex<(@Sendable (UInt64) -> Void)?>(nil)
+
+@Replicated
+private distributed actor Agency {
+    distributed func confirm() {}
+}
+
+@Replicated(key: String.self)
+private distributed actor Traveller: ResultAware {
+    private var confirmations = 0
+
+    distributed func book() { call(Agency.self, "agency").confirm() }
+    @Query distributed func confirmed() -> Int { confirmations }
+
+    func effectSucceeded(_ result: EffectResult) {
+        onFirstOutcome.withLock { $0.take() }?(context.version)
+        confirmations += 1
+    }
+}
+
 private final class ErrorLines: Sendable {
     let lines = Mutex<[String]>([])
 
@@ -90,6 +111,37 @@ struct FailedStepTests {
             while !errors.lines.withLock({ $0.contains("a write to a KeyedMap was refused") }) {
                 try await Task.sleep(for: .milliseconds(1))
             }
+        }
+    }
+
+    @Test(
+        "A key still gets an outcome that has come in a skipped update, in which another key's handler may have crashed"
+    )
+    func skippedOutcome() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let directory = try #require(try cluster["a"].configuration.dataDirectory)
+            func host() async throws -> Traveller.Sharded {
+                let options = GroupOptions(durability: .everyMember)
+                _ = try await cluster["a"].host("agency", options: options) { Agency(actorSystem: $0) }
+                return try await cluster["a"].host("travellers", shards: 1, options: options) {
+                    Traveller(actorSystem: $0)
+                }
+            }
+            let (versions, crash) = AsyncThrowingStream<UInt64, any Error>.makeStream()
+            onFirstOutcome.withLock {
+                $0 = { version in
+                    crash.yield(
+                        with: Result {
+                            try FileManager.default.copyItem(atPath: directory, toPath: "\(directory)-crashed")
+                        }.map { version })
+                }
+            }
+            try await host()["ann"].book()
+            let version = try #require(try await versions.first { _ in true })
+            try await skipAfterCrash(version: version, of: "travellers/0", in: cluster)
+            try await cluster.restart()
+            let travellers = try await host()
+            while try await travellers["ann"].confirmed() == 0 { try await Task.sleep(for: .milliseconds(5)) }
         }
     }
 

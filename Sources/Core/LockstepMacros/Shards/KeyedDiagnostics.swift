@@ -10,7 +10,11 @@ struct KeyedDiagnostics {
     private(set) var all: [MacroDiagnostic] = []
     private var maps: Set<String> = []
 
-    init(_ actor: ActorDeclSyntax) {
+    /// True if the methods are rolled back, by undo logs that the maps keep.
+    private let rollsBack: Bool
+
+    init(_ actor: ActorDeclSyntax, rollsBack: Bool) {
+        self.rollsBack = rollsBack
         let members = actor.memberBlock.members.declarations
         let stored = members.compactMap { $0.as(VariableDeclSyntax.self) }.filter {
             !$0.modifiers.isStatic && !$0.attributes.has("Local")
@@ -76,6 +80,10 @@ struct KeyedDiagnostics {
                 report(
                     token,
                     "assigning '\(name)' would replace the entries of all keys in a shard; change one key at a time")
+            } else if use.parent?.is(InOutExprSyntax.self) == true, rollsBack {
+                report(
+                    token,
+                    "a function could replace '\(name)' whole, which no rollback would undo; pass one entry instead")
             } else if let keys {
                 guard let key = use.subscriptKey else { continue }
                 let spelled = key.trimmedDescription.withoutBackticks

@@ -24,7 +24,11 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
 
     /// The entries that the running method has replaced, the oldest first. A copy of the map would cost each update a path of its tree.
     @usableFromInline var undoLog: [(key: Key, digest: UInt64, value: Value?)] = []
+    /// The keys of the undo log beyond its first ``searchedEntriesMax`` entries, by their digests.
+    @usableFromInline var furtherLoggedKeys: [UInt64: Set<Key>] = [:]
     @usableFromInline var keepsUndoLog = false
+    /// The most entries of the undo log that are searched one by one.
+    @inlinable static var searchedEntriesMax: Int { 16 }
 
     /// Creates an empty map.
     @inlinable public init() {}
@@ -73,8 +77,17 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     mutating func take(_ key: Key) -> (Place?, Value?) {
         guard let digest = permitted(key, toChange: true) else { return (nil, nil) }
         let (place, value) = entries.take(key, digest: digest)
-        if keepsUndoLog { undoLog.append((key, digest, value)) }
+        if keepsUndoLog, !hasLogged(key, digest) { undoLog.append((key, digest, value)) }
         return (place, value)
+    }
+
+    /// Returns true if the undo log has a key's first value. Keeping each later value would make each change copy that value.
+    @inlinable
+    mutating func hasLogged(_ key: Key, _ digest: UInt64) -> Bool {
+        if undoLog.prefix(Self.searchedEntriesMax).contains(where: { $0.digest == digest && $0.key == key }) {
+            return true
+        }
+        return undoLog.count >= Self.searchedEntriesMax && !furtherLoggedKeys[digest, default: []].insert(key).inserted
     }
 
     /// Lets ``rollBack()`` take back the changes from now on. Only generated code calls this method.
@@ -91,7 +104,8 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     @_documentation(visibility: internal)
     @inlinable public mutating func endUndoLog() {
         keepsUndoLog = false
-        undoLog.removeAll(keepingCapacity: undoLog.count <= 16)
+        undoLog.removeAll(keepingCapacity: undoLog.count <= Self.searchedEntriesMax)
+        if !furtherLoggedKeys.isEmpty { furtherLoggedKeys = [:] }
     }
 
     @inlinable

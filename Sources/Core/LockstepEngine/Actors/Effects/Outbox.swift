@@ -92,7 +92,7 @@ struct Outbox {
     /// The size of a message after which no further call is added.
     private static let batchBytes = 48 << 10
     /// The name of the external effects in snapshots and hashes.
-    static let name = "lockstep.outbox"
+    static let name = UnavailableMethods.outboxName
     private static let callsName = "lockstep.calls"
 
     private var effects = PendingEffects<PendingEffect>()

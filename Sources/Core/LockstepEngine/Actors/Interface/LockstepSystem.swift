@@ -224,6 +224,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Publishes an update's change, at once or when its keyed method ends.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
+        if resultsHash != nil { noteForComparison(change) }
         if effectOwner?.take(change: change, for: clients) == true { return }
         guard isAttempting else { return publishToGroup(change, to: clients) }
         running.value.attempt?.changes.append((change, clients))
@@ -306,17 +307,20 @@ public final class LockstepSystem: DistributedActorSystem {
         set { running.value.resultsHash = newValue }
     }
 
-    /// Adds the result of an update to ``resultsHash``.
+    /// Adds the result or a published change of an update to ``resultsHash``.
     @usableFromInline
     func noteForComparison(_ result: some Encodable) {
         let hash = StateHasher.digest(seed: version) { try $0.write(result) }
         running.value.resultsHash? &+= hash
     }
 
-    /// Adds the error of an update to ``resultsHash``. Only the name of its type or case counts, because releases may word it differently.
+    /// Adds the error of an update to ``resultsHash``. Of an error that is not `Codable`, and of Lockstep's own, only the name counts,
+    /// because releases may word it differently.
     @usableFromInline
     func noteForComparison(thrown error: any Error) {
-        if resultsHash != nil { noteForComparison(["error": error.comparableName]) }
+        guard resultsHash != nil else { return }
+        noteForComparison(["error": error.comparableName])
+        if !(error is LockstepError), let payload = error as? any Encodable { noteForComparison(payload) }
     }
 
     /// True if a method of the last update has kept the previous state for a rollback.

@@ -22,6 +22,7 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
     private var isRequesting = false
     /// Gets an answer at the first agreement after a state has arrived.
     private var firstAgreement: PendingReply?
+    private var hasNamedLargeProperties = false
     private let doubts = Doubts()
     private let instance: ActorInstance<Actor>
     private let queue: SendQueue
@@ -140,6 +141,12 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
             return comparison?.skipRound() ?? ()
         }
         let state = InstanceState<Actor>.capture(of: actor)
+        if !hasNamedLargeProperties, case let fixes = state.largeProperties, !fixes.isEmpty {
+            hasNamedLargeProperties = true
+            logger.warning(
+                "calls are slow while the builds differ, because each comparison hashes a large standard collection",
+                metadata: ["fix": "\(fixes.joined(separator: "; "))"])
+        }
         compared = (system.version, results, state)
         let blank = BuildComparison.Report(
             properties: [:], results: hasCommonResults ? results : nil, isTrusted: isTrusted)

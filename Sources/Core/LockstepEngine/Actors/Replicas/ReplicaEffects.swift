@@ -95,7 +95,10 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
             return driver.hold(timer: place, untilRoomFor: work)
         }
         guard let failure = outcome.failure, !(failure is Redirection), driver.runsEffects else { return }
-        logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
+        let method = timer.call.withUnsafeBytes { CallHeader($0)?.method }.map(Actor.cachedSchema.name(ofMethod:))
+        var metadata: Logger.Metadata = ["timer": "\(place)", "error": "\(failure)"]
+        metadata["method"] = method.map { "\($0)" }
+        logger.error("a timer's method has thrown", metadata: metadata)
     }
 
     /// Removes finished work from the outbox, ends its task, and reports the outcomes.
@@ -150,6 +153,16 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
         system.withEffects { $0.timers.putBack(timer, at: place) }
     }
 
+    /// Drops the handler that a skipped timer would have run. The keys still learn of the outcome, because their later calls wait for it.
+    func drop(notice arguments: UnsafeRawBufferPointer, on actor: isolated Actor) {
+        // Only the runtime writes these bytes.
+        guard case .missedOutcome(let call)? = try? WireReader.value(in: arguments) as RuntimeNotice else { return }
+        let id = EffectID(group: system.group, place: call.place)
+        logger.error(
+            "the handler of an outcome has crashed the members twice, and is dropped", metadata: ["effect": "\(id)"])
+        settleWithKeys(call.outcome, of: id, on: actor)
+    }
+
     /// Tells the actor the outcome of a call or an effect.
     private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
         let id = EffectID(group: system.group, place: place)
@@ -159,10 +172,10 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
                 level: failure.error == nil ? .error : .debug, "an effect has failed",
                 metadata: ["effect": "\(failure)"])
         }
-        guard !settleWithKeys(outcome, of: id, on: actor), system.effectOwner?.hasActorsByKey != true else { return }
         guard system.skipError == nil else {
             return runLater(.missedOutcome(PlacedOutcome(place: place, outcome: outcome)), at: place)
         }
+        guard !settleWithKeys(outcome, of: id, on: actor), system.effectOwner?.hasActorsByKey != true else { return }
         actor.handle(outcome, of: id)
         system.logLeaveFailure()
     }

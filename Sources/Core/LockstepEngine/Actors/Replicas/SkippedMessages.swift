@@ -153,6 +153,7 @@ final class SkippedMessages<Actor: ReplicatedActor>: MessageSkipper {
         guard let timer = system.withEffects({ $0.timers.fire(place, at: now) }) else { return }
         timer.call.withUnsafeBytes { payload in
             guard let header = CallHeader(payload) else { return }
+            if timer.isOfRuntime { return effects.drop(notice: header.arguments(in: payload), on: actor) }
             runIfOfProtocol(header.method, header.arguments(in: payload), on: actor)
         }
     }

@@ -27,6 +27,8 @@ package struct LogOffer: Codable, Sendable {
     enum Obstacle: Codable, Equatable {
         /// Only another build has run some updates after the last snapshot.
         case otherRelease
+        /// The replica's updates had not been compared with those of another build.
+        case uncompared
         /// The member has crashed in an entry after the last snapshot.
         case crash(LogEntryID)
     }
@@ -41,6 +43,8 @@ package struct LogOffer: Codable, Sendable {
     var betterBackups: [String]?
     /// See ``StoredGroup/snapshotVerdict``.
     var snapshotVerdict: VerdictID?
+    /// The level of the member's release, if its comparison with another build was pending; otherwise nil.
+    var levelIfPending: Int?
     /// The time at which the member sent the offer.
     var time: Timestamp?
 }
@@ -315,7 +319,16 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     /// The reason why no member can load the longest log of a recovery, as readable text; nil if one can.
-    var loadProblem: String? { stage == .recovering ? LogChoice(among: offers).problem : nil }
+    var loadProblem: String? { stage == .recovering ? logChoice.problem : nil }
+
+    /// Chooses among the offers. An uncompared log that no holder set names has no entry that the group needs, even if it is the longest.
+    private var logChoice: LogChoice {
+        let sets = offeredVote.sets
+        let needed = offers.filter { directory, offer in
+            offer.obstacle != .uncompared || sets.contains { $0.holders[directory] != nil }
+        }
+        return LogChoice(among: needed.isEmpty ? offers : needed)
+    }
 
     private static func describe(lacking count: Int) -> [String] {
         count > 0 ? ["\(count) more of the expected nodes"] : []
@@ -336,9 +349,9 @@ package struct DurableEntry: Codable, Sendable {
         let lastLoggedTerm = end?.term ?? 0
         let firstHolderTerm = vote.sets.first?.id.term ?? .max
         needsNewHistory = acceptsLoss || lastLoggedTerm < firstHolderTerm
-        let choice = LogChoice(among: offers)
+        let choice = logChoice
         skipped = choice.skipped
-        let best = chooseByVerdict(among: choice.loadable)
+        let best = LogChoice.sources(among: chooseByVerdict(among: choice.loadable), of: offers)
         let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
         return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
     }

@@ -25,11 +25,24 @@ struct LogChoice {
     var loadable: [UInt64: LogOffer] {
         longest.filter { _, offer in
             switch offer.obstacle {
-            case .otherRelease: false
+            case .otherRelease, .uncompared: false
             case .crash(let entry): skipped.covers(entry) && offer.skips.agrees(with: skipped)
             case nil: offer.skips.agrees(with: skipped)
             }
         }
+    }
+
+    /// Returns those of some loadable directories that certainly have equal states.
+    ///
+    /// Of the directories whose comparison was pending, one at most counts. It is of the lowest level, so that all members can read its state.
+    static func sources(among directories: Set<UInt64>, of offers: [UInt64: LogOffer]) -> Set<UInt64> {
+        let pending = directories.compactMap { directory in
+            offers[directory]?.levelIfPending.map { (level: $0, directory: directory) }
+        }
+        guard pending.count == directories.count, let first = pending.min(by: <) else {
+            return directories.subtracting(pending.map(\.directory))
+        }
+        return [first.directory]
     }
 
     /// The reason why no member can load the longest log, as readable text; nil if one can, or if the group is new.

@@ -1,5 +1,8 @@
 /// The methods of a group that not every replica can run, or that this node refuses.
 struct UnavailableMethods: Sendable {
+    /// The name of the outbox among the properties of a state.
+    static let outboxName = "lockstep.outbox"
+
     /// The name of each method that some members lack, with those members.
     private var missing: [UInt32: (name: String, members: [String])] = [:]
     /// The enum cases that the releases of lower levels lack, each with one member of that release.
@@ -14,7 +17,7 @@ struct UnavailableMethods: Sendable {
     init(_ schemas: [(member: String, schema: ActorSchema)] = []) {
         guard schemas.contains(where: { $0.schema != schemas[0].schema }) else { return }
         // An effect has other bytes in a release that has added a value to its case.
-        incomparableProperties = [Outbox.name]
+        incomparableProperties = [Self.outboxName]
         let level = schemas.map(\.schema.level).reduce(.max, min)
         if Set(schemas.map { $0.schema.variables?.names(at: level) }).count > 1 {
             incomparableProperties.formUnion(schemas.flatMap { $0.schema.keyedMaps ?? [] }.map(\.current))

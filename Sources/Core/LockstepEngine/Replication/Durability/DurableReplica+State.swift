@@ -9,6 +9,7 @@ extension DurableReplica {
         let reader = log.sharingReader
         let loader = beginSession()
         open = LogRecord(after: reader.history.end)
+        comparison = reader.history.stored.comparison
         log.dropReceivedFiles()
         if skipped != reader.history.stored.skipped || log.build != reader.history.stored.build {
             // Queued before the first entry of the term.
@@ -37,6 +38,7 @@ extension DurableReplica {
         let loader = continuedSession.map { Loader(replica: self, session: $0, poller: queue.poller) } ?? beginSession()
         loader.session.awaitsEntries.store(false, ordering: .relaxed)
         loader.session.isBehind = true
+        comparison = snapshot.callCheck == nil ? nil : .bypassed
         log.node.run(named: "lockstep-load") { [log] in
             let result = Result {
                 try loader.session.receive(incoming, after: loadedEnd, snapshot.callCheck, decode: loader.decode)

@@ -56,6 +56,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     var sharedAfter: UInt64 = 0
     /// True while too few replicas have the state for a holder set.
     package private(set) var lacksHolders = false
+    /// The last value of ``StoredGroup/comparison`` that was queued for the disk.
+    var comparison: StoredGroup.Comparison?
     /// True if the node has left, and the replica stays only to write its last snapshot.
     var isRetiring = false
 
@@ -448,6 +450,11 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         queue.mark()
     }
 
+    package func note(_ comparison: StoredGroup.Comparison?) {
+        guard exchange(&self.comparison, with: comparison) != comparison else { return }
+        log.node.apply((log.group.name, { @Sendable in $0.stored.comparison = comparison }), in: session)
+    }
+
     package func driveEffects() -> Int64? {
         guard isLive else { return nil }
         return isFenced ? Duration.milliseconds(100).deadline : actorEffects.driveEffects()
@@ -464,6 +471,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         takesAll = false
+        // No round waits for a replica without a ring.
+        let isBypassed = comparison == .bypassed || !part.layout.senders.contains(part.layout.me)
+        note(part.mixesBuilds ? isBypassed ? .bypassed : .pending : nil)
         if exchange(&builds, with: part.builds) != part.builds { sharedAfter = open.end.version }
         if part.sources.count == part.members.count { log.releaseEntries() }
         ordered = part.members.map { _ in 0 }

@@ -92,7 +92,8 @@ final class DurableVoter {
                         vote: stored.vote, end: history.end, isDamaged: isDamaged,
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
                         skips: history.skips, obstacle: log.obstacle(in: history), betterBackups: stored.betterBackups,
-                        snapshotVerdict: stored.snapshotVerdict, time: clock?.present),
+                        snapshotVerdict: stored.snapshotVerdict,
+                        levelIfPending: stored.comparison == .pending ? log.schema.level : nil, time: clock?.present),
                     term: vote.term))
         }
     }

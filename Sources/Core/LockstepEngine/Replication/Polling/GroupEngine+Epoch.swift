@@ -36,7 +36,7 @@ extension GroupEngine {
         lags = LagWatch()
         hadReplica = true
         // The group may need this replica to serve at all in this view.
-        firstAgreement.take()?.succeed(())
+        mayAnnounceState.take()?.succeed(())
         if backlog?.begin(view, part) == true { return }
         guard backlog == nil else { return features.awaitedState.enter(view, part.members, at: part.level) }
         features.state?.begin(view, part)
@@ -57,17 +57,23 @@ extension GroupEngine {
         features.runner?.command { if let runner = $0 { body(runner) } }
     }
 
-    /// Lets a replica that was given its state take part in the comparison of builds. Returns the reply that gets an answer when the
-    /// replica has agreed with the others; nil if the group cannot wait for that.
-    mutating func joinComparison() -> PendingReply? {
-        guard features.runner != nil else { return nil }
-        let agreement = PendingReply()
+    /// Lets a replica that was given its state take part in the comparison of builds, which answers `agreement`. Returns the reply that
+    /// says when the replica may announce its state; nil if it may do so at once.
+    mutating func joinComparison(_ agreement: PendingReply) -> PendingReply? {
         commandInOrder { $0.comparison.join(agreement) }
         guard let active, active.value.part.mixesBuilds, !active.value.isSuspended, durable?.lacksHolders != true else {
             return nil
         }
-        firstAgreement = agreement
-        return agreement
+        mayAnnounceState = PendingReply()
+        return mayAnnounceState
+    }
+
+    /// Notes that a replica that was given its state has agreed with the replicas of other builds, or need not agree any more.
+    mutating func noteAgreement() {
+        if let part = active?.value.part, part.mixesBuilds, part.layout.senders.contains(part.layout.me) {
+            durable?.note(.pending)
+        }
+        mayAnnounceState.take()?.succeed(())
     }
 
     /// Begins to send, and to run effects.

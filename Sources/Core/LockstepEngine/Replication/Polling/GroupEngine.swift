@@ -39,8 +39,8 @@ package struct GroupEngine: ~Copyable {
     /// The number of the last placement question that this group has answered.
     private var answered: UInt64 = 0
     var repair: RepairProgress
-    /// Gets an answer when a replica that was given its state has agreed with the replicas of other builds, or a view begins.
-    var firstAgreement: PendingReply?
+    /// Gets an answer when a replica that was given its state may say so: when it has agreed with other builds, or a view begins.
+    var mayAnnounceState: PendingReply?
 
     /// The state that exists only in a view where every member hosts the group.
     package struct Active: ~Copyable {

@@ -408,9 +408,19 @@ extension PollerLoop {
     private func announceOnceCompared(_ groupIndex: Int, _ attempt: UInt64) {
         guard let engine = groupTable.value[groupIndex], engine.value.attempt == attempt else { return }
         let update = CatalogueUpdate.restored(group: engine.value.group.name)
-        guard let agreement = engine.value.joinComparison() else { return announce(update) }
-        agreement.whenAnswered { [poller] in
-            poller.run { if $0.groupTable.value[groupIndex]?.value.attempt == attempt { $0.announce(update) } }
+        let agreement = PendingReply()
+        let mayAnnounce = engine.value.joinComparison(agreement)
+        whenAnswered(agreement, for: groupIndex, attempt) { $0.groupTable.value[groupIndex]?.value.noteAgreement() }
+        guard let mayAnnounce else { return announce(update) }
+        whenAnswered(mayAnnounce, for: groupIndex, attempt) { $0.announce(update) }
+    }
+
+    /// Runs a closure on the poller after a reply has its answer, unless the replica has been given up meanwhile.
+    private func whenAnswered(
+        _ reply: PendingReply, for groupIndex: Int, _ attempt: UInt64, _ body: @escaping @Sendable (PollerLoop) -> Void
+    ) {
+        reply.whenAnswered { [poller] in
+            poller.run { if $0.groupTable.value[groupIndex]?.value.attempt == attempt { body($0) } }
         }
     }
 

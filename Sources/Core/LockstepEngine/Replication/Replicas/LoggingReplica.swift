@@ -31,6 +31,9 @@ package protocol LoggingReplica: StatefulReplica {
     /// Runs a closure on the actor's thread, after the delivered entries are committed and have run.
     func commandOnceCommitted(_ body: @escaping @Sendable (ActorRunner) -> Void)
 
+    /// Records on disk how far this replica is compared with the replicas of other builds.
+    func note(_ comparison: StoredGroup.Comparison?)
+
     /// Follows the catalogue's record of the group.
     func follow(_ entry: DurableEntry, in view: ClusterView, among replicas: [ClusterView.Member])
 

@@ -167,9 +167,15 @@ package final class GroupLog: Sendable {
     }
 
     /// Returns the least version of a snapshot from which this build may load a history of this log.
-    func firstLoadableVersion(of history: GroupHistory) -> UInt64 {
+    private func firstLoadableVersion(of history: GroupHistory) -> UInt64 {
         let isUnreadable = snapshotOfLaterLevel != nil && history.snapshots.last == snapshotOfLaterLevel
-        return max(history.lastVersion(foreignTo: build), isUnreadable ? history.snapshotVersion + 1 : 0)
+        let isBarred = isUnreadable || history.stored.comparison == .bypassed
+        return max(history.lastVersion(foreignTo: build), isBarred ? history.snapshotVersion + 1 : 0)
+    }
+
+    /// Returns the least version of a snapshot from which this build may follow the history of another member.
+    func firstContinuableVersion(of history: GroupHistory) -> UInt64 {
+        max(firstLoadableVersion(of: history), history.stored.comparison == nil ? 0 : history.snapshotVersion + 1)
     }
 
     /// Returns true if this build may load a history of this log from its last snapshot.
@@ -177,7 +183,7 @@ package final class GroupLog: Sendable {
 
     /// Returns the reason why the replica cannot be loaded from a history of this log; nil if it can.
     func obstacle(in history: GroupHistory) -> LogOffer.Obstacle? {
-        guard mayLoad(history) else { return .otherRelease }
+        guard mayLoad(history) else { return history.stored.comparison == .bypassed ? .uncompared : .otherRelease }
         return poison.flatMap { history.skips.avoids($0.entry) ? nil : .crash($0.entry) }
     }
 
@@ -186,6 +192,8 @@ package final class GroupLog: Sendable {
     /// Hosting a group raises its level. If only some groups refused this release, neither release could start afterwards.
     package var needsStateOfOtherRelease: Bool {
         let history = reader.history
+        // A recovery may not need this log at all, so it decides.
+        guard history.stored.comparison != .bypassed else { return false }
         guard mayLoad(history) else { return true }
         let previous = history.stored.build
         guard BuildID.differ(previous, build) else { return false }

@@ -46,7 +46,8 @@ private struct LogSender: Codable {
     let lastForeignVersion: UInt64
 
     /// Marks a history as continuing the sender's history.
-    func pass(to history: inout GroupHistory, of log: GroupLog) {
+    func pass(to history: inout GroupHistory, of log: GroupLog, mixesBuilds: Bool) {
+        history.stored.comparison = mixesBuilds ? .bypassed : nil
         log.adopt(&history, skipping: skipped)
         if let formerDeletionTime { history.stored.formerDeletionTime = formerDeletionTime }
         // Only the sender knows which releases have written the entries that the receiver has missed.
@@ -65,14 +66,17 @@ extension GroupLog {
     /// Returns the part of a request for the state that tells which entries this node has.
     func request(acceptingLess: Bool) -> LogRequest {
         let history = reader.history
+        let isLoaded = session?.awaitsEntries.load(ordering: .relaxed)
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, lastSnapshot: history.snapshots.last?.position ?? LogPosition(),
-            lastForeignVersion: firstLoadableVersion(of: history), poison: poison, retention: policy.retention,
+            lastForeignVersion: isLoaded == true
+                ? history.lastVersion(foreignTo: build) : firstContinuableVersion(of: history), poison: poison,
+            retention: policy.retention,
             acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
             keptBytes: node.diskWatch.budget?.history,
-            isLoaded: session?.awaitsEntries.load(ordering: .relaxed),
+            isLoaded: isLoaded,
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
             receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }),
             build: build)
@@ -229,7 +233,7 @@ extension LogSession {
         var snapshotBytes = 0
         switch part {
         case .snapshot:
-            snapshotBytes = try beginAnew(with: &part, from: sender, &chunks) { reader in
+            snapshotBytes = try beginAnew(with: &part, from: sender, mixesBuilds: check != nil, &chunks) { reader in
                 guard let check, let last = reader.history.snapshots.last else { return }
                 let progress = LoadProgress(of: last.bytes) { self.hasEnded }
                 var state = try LoggedState(last, in: reader, progress: progress)
@@ -243,7 +247,7 @@ extension LogSession {
             try wait { [log] history in
                 if position.index <= history.end.index, position != history.end { history.truncate(to: position) }
                 history.add(notes)
-                sender.pass(to: &history, of: log)
+                sender.pass(to: &history, of: log, mixesBuilds: check != nil)
             }
         case .databaseFile, .sharedDatabaseFile, .receivedDatabaseFile, .layer, .frame: break
         }
@@ -278,7 +282,7 @@ extension LogSession {
     ///
     /// - Parameter check: Throws if this release cannot go on from the new history. The former history stays then.
     private func beginAnew(
-        with part: inout LogTransfer, from sender: LogSender, _ chunks: inout StateChunkReader,
+        with part: inout LogTransfer, from sender: LogSender, mixesBuilds: Bool, _ chunks: inout StateChunkReader,
         check: (HistoryReader) throws -> Void
     ) throws -> Int {
         let store = log.node.store
@@ -328,7 +332,7 @@ extension LogSession {
             history.replace(with: received.snapshots, and: archives, of: sender.outline)
             history.signedHead = received.signedHead
             history.stored.snapshotVerdict = sender.verdict
-            sender.pass(to: &history, of: log)
+            sender.pass(to: &history, of: log, mixesBuilds: mixesBuilds)
             history.stored.lastForeignVersion = sender.lastForeignVersion
         }
         withExtendedLifetime(files) {}

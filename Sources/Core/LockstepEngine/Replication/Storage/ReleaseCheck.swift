@@ -76,7 +76,12 @@ package struct ReleaseCheck {
 
     private func check(level: Int) throws {
         guard level > schema.level else { return }
-        throw refusal("the log is of level \(level), and \(schema.type) is of level \(schema.level)")
+        throw LockstepError(
+            .schemaMismatch,
+            """
+            This release cannot read the log of "\(group)": the log is of level \(level), and \(schema.type) is of level \(schema.level). \
+            Nothing was changed. A group's level never falls, so run a release of level \(level) or higher.
+            """)
     }
 
     private mutating func problem(of record: LogRecord) -> String? {

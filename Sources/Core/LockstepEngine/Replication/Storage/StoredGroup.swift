@@ -92,9 +92,19 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     var formerReleases: [FormerRelease]?
     /// The version up to which only other builds have run the updates. ``build`` must load a snapshot of at least this version.
     package internal(set) var lastForeignVersion: UInt64 = 0
+    /// The comparison of this replica with the replicas of other builds; nil unless the replica's last view has mixed builds.
+    package internal(set) var comparison: Comparison?
     /// The time of the last deletion of any group before this history was restored or promoted, in nanoseconds since 1970.
     /// The new cluster has no other record of that deletion.
     package internal(set) var formerDeletionTime: Int64?
+
+    /// The relation of a directory's state to the results that the replicas of other builds have shown.
+    package enum Comparison: Sendable, Hashable, Codable {
+        /// The last updates may have other results in other directories, which no caller has seen. So only one such directory may be loaded.
+        case pending
+        /// The other replicas have shown results without waiting for this replica. So the directory must not be loaded.
+        case bypassed
+    }
 
     /// A release that has hosted the group up to an index. A restore to that time needs that release.
     struct FormerRelease: Sendable, Hashable, Codable {
@@ -120,7 +130,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade, formerReleases
-        case lastForeignVersion, formerDeletionTime
+        case lastForeignVersion, comparison, formerDeletionTime
         case encodedSchema = "schema"
     }
 
@@ -149,6 +159,7 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     package mutating func allowAnyRelease() {
         build = 0
         lastForeignVersion = 0
+        if comparison == .bypassed { comparison = .pending }
     }
 
     /// Describes the present release for its successor, which takes over at an index and a time.
