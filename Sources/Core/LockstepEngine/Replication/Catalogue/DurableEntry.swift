@@ -23,22 +23,12 @@ struct DataDirectory: Codable, Sendable {
 
 /// A member's answer in a recovery, given after it has promised the new term.
 package struct LogOffer: Codable, Sendable {
-    /// A reason why a member cannot load its replica from its own log.
-    enum Obstacle: Codable, Equatable {
-        /// Only another build has run some updates after the last snapshot.
-        case otherRelease
-        /// The replica's updates had not been compared with those of another build.
-        case uncompared
-        /// The member has crashed in an entry after the last snapshot.
-        case crash(LogEntryID)
-    }
-
     let vote: Vote
     let end: LogPosition
     let isDamaged: Bool
     let acceptsLoss: Bool
     var skips = LogSkips()
-    var obstacle: Obstacle?
+    var obstacle: LoadObstacle?
     /// See ``StoredGroup/betterBackups``.
     var betterBackups: [String]?
     /// See ``StoredGroup/snapshotVerdict``.

@@ -2,6 +2,11 @@ import LockstepLog
 
 /// The entries of a durable group that a replica has when it asks for the state.
 package struct LogRequest: Codable, Sendable {
+    struct Crash: Codable, Sendable {
+        let entry: LogEntryID
+        let version: UInt64
+    }
+
     let outline: LogOutline
     /// The index of its oldest snapshot: entries before that are of no use to it.
     let firstSnapshot: UInt64
@@ -11,7 +16,7 @@ package struct LogRequest: Codable, Sendable {
     /// The version up to which the member's build must not run the updates of its own log.
     var lastForeignVersion: UInt64 = 0
     /// The entry in which the member has crashed.
-    var poison: Poison?
+    var crash: Crash?
     /// The history that the member wants, if it has to begin anew with a snapshot.
     var retention = GroupOptions.SnapshotPolicy.Retention.snapshots(1)
     /// True once the member has asked all others in vain. Until then, a source refuses if it lacks a part of that history.

@@ -182,7 +182,7 @@ package final class GroupLog: Sendable {
     func mayLoad(_ history: GroupHistory) -> Bool { firstLoadableVersion(of: history) <= history.snapshotVersion }
 
     /// Returns the reason why the replica cannot be loaded from a history of this log; nil if it can.
-    func obstacle(in history: GroupHistory) -> LogOffer.Obstacle? {
+    func obstacle(in history: GroupHistory) -> LoadObstacle? {
         guard mayLoad(history) else { return history.stored.comparison == .bypassed ? .uncompared : .otherRelease }
         return poison.flatMap { history.skips.avoids($0.entry) ? nil : .crash($0.entry) }
     }

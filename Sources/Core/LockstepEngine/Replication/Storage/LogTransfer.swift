@@ -71,7 +71,8 @@ extension GroupLog {
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, lastSnapshot: history.snapshots.last?.position ?? LogPosition(),
             lastForeignVersion: isLoaded == true
-                ? history.lastVersion(foreignTo: build) : firstContinuableVersion(of: history), poison: poison,
+                ? history.lastVersion(foreignTo: build) : firstContinuableVersion(of: history),
+            crash: poison.map { LogRequest.Crash(entry: $0.entry, version: $0.version) },
             retention: policy.retention,
             acceptsLess: acceptingLess,
             snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
@@ -196,8 +197,8 @@ extension LogRequest {
     ///
     /// - Parameter common: The number of entries that the member shares with the group. Its further entries are void.
     fileprivate func lastBarredVersion(ofFirst common: UInt64, skipping skipped: Set<LogEntryID>) -> UInt64 {
-        guard let poison, poison.entry.index <= common, !skipped.covers(poison.entry) else { return lastForeignVersion }
-        return max(lastForeignVersion, poison.version)
+        guard let crash, crash.entry.index <= common, !skipped.covers(crash.entry) else { return lastForeignVersion }
+        return max(lastForeignVersion, crash.version)
     }
 
     /// Returns true if the member may load its own snapshot, and run all entries after that snapshot.

@@ -1,7 +1,7 @@
 import LockstepLog
 
 /// An entry after the last snapshot that crashes the process that runs it.
-package struct Poison: Sendable, Codable {
+package struct Poison: Sendable {
     package private(set) var entry: LogEntryID
     package let version: UInt64
     /// The name of the method in quotes, or a phrase for an entry that calls none.
