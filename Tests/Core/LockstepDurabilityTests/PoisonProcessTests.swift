@@ -55,6 +55,13 @@ private distributed actor Watcher: ViewAware {
     @Query distributed func missed() -> UInt64 { context.version - heard }
 }
 
+@Replicated
+private distributed actor Caller {
+    typealias Effect = String
+
+    distributed func call(_ receivers: [String]) { for receiver in receivers { perform(receiver) } }
+}
+
 @Suite("Updates that crash the members of a durable group", .onOwnThreads, .timeLimit(.minutes(2)))
 struct PoisonProcessTests {
     @Test("An update that has crashed all members is skipped at their restart, without an operator")
@@ -151,11 +158,29 @@ struct PoisonProcessTests {
             try await cluster.lines.wait(for: "has crashed in an update", "viewChanged(_:)")
         }
     }
+
+    @Test("An effect whose closure has crashed the member waits for the next release, and other effects run")
+    func effect() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(work: .effect))
+            var (receivers, performed) = AsyncStream.makeStream(of: String.self)
+            let node = try await cluster.start("a")[0]
+            let caller = try await node.hostCaller(build: 1) { [performed] in performed.yield($0) }
+            try await cluster.lines.wait(for: "an effect could not be done", "has crashed this node")
+            try await caller.call(["healthy"])
+            #expect(await receivers.first { _ in true } == "healthy")
+            await node.leave()
+
+            (receivers, performed) = AsyncStream.makeStream(of: String.self)
+            _ = try await cluster.start("a")[0].hostCaller(build: 2) { [performed] in performed.yield($0) }
+            #expect(await receivers.contains("broken"))
+        }
+    }
 }
 
 /// A member in another process, which its fault ends.
 private struct Child: Codable {
-    enum Work: Codable { case call, batch, timer, watch, wait }
+    enum Work: Codable { case call, batch, timer, watch, effect, wait }
 
     var node = "a"
     var expecting = 1
@@ -177,6 +202,13 @@ private func live(as child: Child, in cluster: String) async throws {
         }
     case .timer: try await node.hostBrittle().failLater()
     case .watch: _ = try await node.hostWatcher()
+    case .effect:
+        let caller = try await node.hostCaller(build: 1) { _ in
+            // The crash comes after a suspension, and in a child task.
+            try await Task.sleep(for: .milliseconds(1))
+            await withDiscardingTaskGroup { $0.addTask { Fault.occur() } }
+        }
+        try await caller.call(["broken"])
     case .wait: _ = try await node.hostBrittle()
     }
     try await Task.sleep(for: .seconds(60))
@@ -186,6 +218,16 @@ private func live(as child: Child, in cluster: String) async throws {
 extension Node {
     fileprivate func hostBrittle() async throws -> Brittle.Handle {
         try await host("brittle", options: DurableCluster.options) { Brittle(actorSystem: $0) }
+    }
+
+    fileprivate func hostCaller(build: UInt64, perform: @escaping @Sendable (String) async throws -> Void)
+        async throws -> Caller.Handle
+    {
+        var options = DurableCluster.options
+        options.build = build
+        return try await host("brittle", options: options, performing: { receiver, _ in try await perform(receiver) }) {
+            Caller(actorSystem: $0)
+        }
     }
 
     fileprivate func hostWatcher() async throws -> Watcher.Handle {

@@ -43,6 +43,9 @@ extension GroupRegistry {
                 try await perform(try scope.value(in: effect), id)
             }
             worker.concurrency = options.effectConcurrency
+            worker.crashes = pollers.log.map {
+                EffectCrashes(of: group, on: $0.store.disk, build: options.build ?? lockstep_build_id())
+            }
             let replica: @Sendable () -> ActorRunner = { [self, logger, worker] in
                 let poller = channel.queue.poller
                 let driver = EffectDriver(

@@ -15,6 +15,14 @@ struct EffectSchedule {
         fileprivate let kind: Int
         /// The number of the attempt, from 1.
         var number = 1
+
+        /// A name that equal effects of a group have in common, and so do all effects of one key and case.
+        var subject: String {
+            guard let owner else { return "\(effect.withUnsafeBytes { StableHash.of($0) })" }
+            // An effect that cannot be read reports that in its attempt.
+            guard let name = try? EffectSchedule.caseName(of: effect) else { return "key \(owner)" }
+            return "key \(owner) \(name)"
+        }
     }
 
     private struct Kind {

@@ -12,6 +12,8 @@ package struct EffectWorker: Sendable {
     package var concurrency = GroupOptions().effectConcurrency
     /// True if the group's actor is ``ResultAware``.
     package var wantsResults = false
+    /// Nil on a node without a data directory.
+    package var crashes: EffectCrashes?
     package let logger: Logger
     /// Runs an external effect.
     let perform: @Sendable (_ effect: [UInt8], EffectID) async throws -> Void
@@ -42,7 +44,8 @@ package struct EffectWorker: Sendable {
     func run(_ attempt: EffectSchedule.Attempt) async -> (any Error)? {
         do {
             try Task.checkCancellation()
-            try await perform(attempt.effect, EffectID(group: group, place: attempt.place))
+            let body = { @Sendable in try await perform(attempt.effect, EffectID(group: group, place: attempt.place)) }
+            if let crashes { try await crashes.watch(attempt, body) } else { try await body() }
             await report(DoneEffect(place: attempt.place))
         } catch {
             guard !Task.isCancelled else { return nil }

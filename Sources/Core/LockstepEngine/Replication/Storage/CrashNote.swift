@@ -10,9 +10,11 @@ package final class CrashNote: Sendable {
     private let build: UInt64
 
     /// Returns nil for a simulated disk.
-    package init?(of group: String, on disk: any Disk, build: UInt64 = 0) {
+    ///
+    /// - Parameter subject: The name of a group, or the subject of some of its effects.
+    package init?(of subject: String, on disk: any Disk, build: UInt64 = 0) {
         guard disk is LocalDisk else { return nil }
-        name = "crash-\(String(StableHash.of(group), radix: 16))"
+        name = "crash-\(String(StableHash.of(subject), radix: 16))"
         path = "\(disk.path)/\(name)"
         self.disk = disk
         self.build = build
