@@ -169,7 +169,7 @@ enum Extended {
         @Migrated(from: "age", at: 2, up: { (age: Int) in age }, down: { $0 })
         private var years = 0
         private var euros = 100
-        private var currency = "EUR"
+        @Since(3) private var currency = "EUR"
 
         init(gift: Int, actorSystem: LockstepSystem) {
             self.actorSystem = actorSystem

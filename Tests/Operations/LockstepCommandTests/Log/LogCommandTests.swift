@@ -9,7 +9,7 @@ struct LogCommandTests {
 
     @Test("A directory is described and verified without a change, and its updates are exported as JSON")
     func describesAndExports() async throws {
-        try await logs.run("a") { notes in
+        try await logs.run("a", crashes: true) { notes in
             try await notes[0].add("one\t\"two\"")
             try await notes[0].group.takeSnapshot()
             try await notes[0].mix(["x": 1.5], [-3: true], [1, 255], nil)

@@ -27,8 +27,10 @@ final class LogFixture: Sendable {
     subscript(name: String) -> String { "\(FileManager.default.temporaryDirectory.path)/lockstep-\(cluster)/\(name)" }
 
     /// Runs one node in each directory, named by the directory's first letter, while `body` uses the group "notes".
+    ///
+    /// - Parameter crashes: True if the nodes end without the snapshot that a leaving node writes.
     func run(
-        _ directories: String..., signing: GroupOptions.HistorySigning? = nil,
+        _ directories: String..., signing: GroupOptions.HistorySigning? = nil, crashes: Bool = false,
         body: ([Notebook.Handle]) async throws -> Void = { _ in }
     ) async throws {
         let joins = directories.map { directory in
@@ -50,6 +52,9 @@ final class LogFixture: Sendable {
             }
             for handle in handles { _ = try await handle.all() }
             try await body(handles)
+            var nodes = [Node]()
+            for join in joins where crashes { nodes.append(try await join.value) }
+            await Node.crash(nodes)
         } catch {
             failure = error
         }

@@ -20,6 +20,16 @@ struct SignedHistoryTests {
         #expect(try logs.files(in: "a") == before)
     }
 
+    private func waitForSignature(ofVersion version: Int, in directory: String) async throws {
+        let deadline = ContinuousClock.now + processTimeout
+        while try await !logs.expect("verify @\(directory) --keys @k.pub").joined().contains(
+            "signed up to version \(version)")
+        {
+            try #require(ContinuousClock.now < deadline)
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
     @Test("A signed note matches the example of golang.org/x/mod/sumdb/note byte for byte")
     func matchesTheExample() throws {
         let key = try SignerKey(
@@ -39,21 +49,18 @@ struct SignedHistoryTests {
     @Test("A history stays signed through retention, a restart, catching up by a snapshot, and a backup")
     func staysSigned() async throws {
         let signing = try await makeKey()
-        try await logs.run("a", signing: signing) { notes in
+        try await logs.run("a", signing: signing, crashes: true) { notes in
             for text in ["one", "two", "three"] {
                 try await notes[0].add(text)
                 try await notes[0].group.takeSnapshot()
             }
             try await notes[0].add("four")
+            try await waitForSignature(ofVersion: 4, in: "a")
         }
         try await logs.expect("verify @a --keys @k.pub", says: "2 to 4 are intact, and signed up to version 4")
-        try await logs.run("a", "b", signing: signing) { notes in
+        try await logs.run("a", "b", signing: signing, crashes: true) { notes in
             try await notes[1].add("five")
-            let deadline = ContinuousClock.now + processTimeout
-            while try await !logs.expect("verify @b --keys @k.pub").joined().contains("signed up to version 5") {
-                try #require(ContinuousClock.now < deadline)
-                try await Task.sleep(for: .milliseconds(200))
-            }
+            for directory in ["a", "b"] { try await waitForSignature(ofVersion: 5, in: directory) }
         }
         try await logs.expect("backup @b --to @backup")
         // The new member has received both snapshots, as its retention asks.
@@ -67,10 +74,11 @@ struct SignedHistoryTests {
         arguments: ["segment", "snapshot"])
     func findsTampering(file: String) async throws {
         let signing = try await makeKey()
-        try await logs.run("a", signing: signing) { notes in
+        try await logs.run("a", signing: signing, crashes: true) { notes in
             try await notes[0].add("in a snapshot")
             try await notes[0].group.takeSnapshot()
             try await notes[0].add("in a segment")
+            try await waitForSignature(ofVersion: 2, in: "a")
         }
         try logs.alter("in a \(file)", in: "a", files: file, keepingChecksums: true)
         try await logs.expect("verify @a")
