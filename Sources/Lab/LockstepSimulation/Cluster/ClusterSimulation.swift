@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import LockstepCoreTesting
 import LockstepProtocol
@@ -81,10 +80,7 @@ package struct ClusterSimulation: Sendable {
 
     /// Runs to the end, or to the first broken promise.
     package func run() -> Result {
-        SimulatedProcess.runAlone {
-            defer { lockstep_simulate_time(0) }
-            return runHere()
-        }
+        SimulatedProcess.runAlone { runHere() }
     }
 
     private func runHere() -> Result {

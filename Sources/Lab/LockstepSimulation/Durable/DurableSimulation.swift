@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import LockstepCoreTesting
 import LockstepLog
@@ -40,10 +39,7 @@ package struct DurableSimulation: Sendable {
 
     /// Runs to the end, or to the first broken promise.
     package func run() -> Result {
-        SimulatedProcess.runAlone {
-            defer { lockstep_simulate_time(0) }
-            return DurableRun(self).run()
-        }
+        SimulatedProcess.runAlone { DurableRun(self).run() }
     }
 }
 

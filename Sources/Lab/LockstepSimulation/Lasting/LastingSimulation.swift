@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import LockstepCoreTesting
 import LockstepFabric
@@ -24,10 +23,7 @@ package struct LastingSimulation: Sendable {
 
     /// Runs to the end, or to the first broken promise.
     package func run() -> DurableSimulation.Result {
-        SimulatedProcess.runAlone {
-            defer { lockstep_simulate_time(0) }
-            return LastingRun(self).run()
-        }
+        SimulatedProcess.runAlone { LastingRun(self).run() }
     }
 }
 

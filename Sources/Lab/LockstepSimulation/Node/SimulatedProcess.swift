@@ -134,7 +134,10 @@ package final class SimulatedProcess: Environment {
     package static func runAlone<Value: Sendable>(_ body: @escaping @Sendable () -> Value) -> Value {
         let outcome = Mutex<Value?>(nil)
         do {
-            let thread = try BlockingThread(name: "lockstep-sim") { outcome.withLock { $0 = body() } }
+            let thread = try BlockingThread(name: "lockstep-sim") {
+                outcome.withLock { $0 = body() }
+                lockstep_simulate_time(0)
+            }
             thread.finish()
         } catch {
             preconditionFailure("a simulation needs a thread: \(error)")

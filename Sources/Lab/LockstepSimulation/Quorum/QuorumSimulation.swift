@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import LockstepCoordination
 import LockstepCoreTesting
@@ -22,10 +21,7 @@ package struct QuorumSimulation: Sendable {
 
     /// Runs to the end, or to the first broken promise.
     package func run() -> DurableSimulation.Result {
-        SimulatedProcess.runAlone {
-            defer { lockstep_simulate_time(0) }
-            return QuorumRun(self).run()
-        }
+        SimulatedProcess.runAlone { QuorumRun(self).run() }
     }
 }
 

@@ -1,4 +1,3 @@
-import CLockstep
 import LockstepCoreTesting
 import LockstepProtocol
 import LockstepShards
@@ -34,10 +33,7 @@ package struct ShardSimulation: Sendable {
                 ShardWorkload($0, setup, ShardChecker())
             }.run()
         }
-        return SimulatedProcess.runAlone { [random] in
-            defer { lockstep_simulate_time(0) }
-            return run(setup, durable, SharedRandom(random))
-        }
+        return SimulatedProcess.runAlone { [random] in run(setup, durable, SharedRandom(random)) }
     }
 
     /// Runs one cluster until all nodes crash, and a second one on the same disks until all is done.
