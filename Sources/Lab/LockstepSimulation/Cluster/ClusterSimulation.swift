@@ -117,8 +117,8 @@ package struct ClusterSimulation: Sendable {
         }
         let end = settled + Self.recoveryTimeouts * scenario.settings.timeout
         if !world.run(to: end, until: { world.isAtRest }), world.violation == nil {
-            // A bad update that has waited for its group may since have ended a member that the cluster needs.
-            if world.lastBadUpdate >= settled, !world.hasMajority {
+            // A bad update or a request to leave may have waited for its group, and since have ended a member that the cluster needs.
+            if world.lastEnd >= settled, !world.hasMajority {
                 world.finish(isAtRest: false)
                 return false
             }

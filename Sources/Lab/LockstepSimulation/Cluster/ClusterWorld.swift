@@ -37,8 +37,8 @@ final class ClusterWorld {
     var history: ClusterHistory { histories[0] ?? ClusterHistory() }
     private(set) var violation: Violation?
     private(set) var isHealed = false
-    /// The time at which an update last ended a process.
-    private(set) var lastBadUpdate: Int64 = 0
+    /// The time at which a process last ended because of an update, or because it had been asked to leave.
+    private(set) var lastEnd: Int64 = 0
     /// The processes stopped in the middle of a turn, the last one innermost.
     var stoppedInTurn: [ClusterProcess] = []
     private var nodes: [ClusterProcess?]
@@ -168,7 +168,7 @@ final class ClusterWorld {
     /// Stops a process that is out of the view. Unless it left voluntarily, it restarts as a new incarnation.
     func noteExclusion(of process: ClusterProcess) {
         process.stop()
-        guard process.machine?.role != .out(.left) else { return }
+        guard process.machine?.role != .out(.left) else { return lastEnd = clock.now }
         process.isExcluded = true
         let index = process.index
         clock.schedule(after: random.pick(10...2_000)) { [unowned self] in
@@ -178,7 +178,7 @@ final class ClusterWorld {
 
     /// Schedules the restart of a process that an update has ended.
     func noteEnd(of process: ClusterProcess) {
-        lastBadUpdate = clock.now
+        lastEnd = clock.now
         let index = process.index
         clock.schedule(after: random.pick(100...5_000)) { [unowned self] in
             startIfDown(index)

@@ -1,3 +1,4 @@
+import Lockstep
 import LockstepCoreTesting
 import LockstepProtocol
 import LockstepShards
@@ -125,7 +126,7 @@ struct ShardSetup: Sendable {
         tuning.partSlots = 16_384
         tuning.injectedBug = injectedBug
         // The obstacles end like any other fault. Otherwise every resize may meet one until the run is over.
-        if random.oneIn(3) { tuning.obstacles = (oneIn: 5, lastVersion: 200) }
+        if random.oneIn(3) { tuning.obstacles = (oneIn: 5, until: Timestamp(nanoseconds: ClusterWorld.stamp(80_000))) }
         // Large entries make a run several times longer, and the runs without faults search for injected bugs, which need none.
         if random.oneIn(4), hasFaults {
             tuning.inlineBytes = 256

@@ -154,7 +154,7 @@ extension ShardUpdate {
     /// Returns true if the shard may give up the next slots of an order.
     func canMove(_ slots: Range<Int>, of order: MoveOrder) -> Bool {
         // Without the hash, a resize that takes a multiple of the period would meet an obstacle in every attempt.
-        if let (period, lastVersion) = shard.tuning.obstacles, system.context.version <= lastVersion,
+        if let (period, end) = shard.tuning.obstacles, system.context.now < end,
             StableHash.mix(system.context.version, 0).isMultiple(of: period)
         {
             return false

@@ -12,8 +12,8 @@ package struct ShardTuning: Sendable {
     package var pieceBytes = 1 << 20
     /// True if no work is left to another thread, because the replicas are rebuilt too often to see its end.
     var worksInline = false
-    /// Makes one in this many parts meet an entry that cannot move, up to a version of the shard.
-    package var obstacles: (oneIn: UInt64, lastVersion: UInt64)?
+    /// Makes one in this many parts meet an entry that cannot move, until a time.
+    package var obstacles: (oneIn: UInt64, until: Timestamp)?
     package var injectedBug: ShardBug?
     /// If set, a shard checks its invariants after each step of its protocol, and passes a violation to this function.
     package var reportViolation: (@Sendable (Shard.InvariantViolation) -> Void)?
