@@ -379,7 +379,7 @@ let package = Package(
         .tests("Core/LockstepClientTests", ["LockstepFixtures"]),
         .tests("Core/LockstepCollectionsTests", ["Lockstep", "LockstepCoreTesting"]),
         .tests("Core/LockstepControlPlaneTests", ["LockstepFixtures", .logging]),
-        .tests("Core/LockstepDurabilityTests", ["LockstepFixtures", "LockstepTestSupport"]),
+        .tests("Core/LockstepDurabilityTests", ["LockstepFixtures", "LockstepShards", "LockstepTestSupport"]),
         .tests("Core/LockstepEncodingTests", ["LockstepFixtures"]),
         .tests(
             "Core/LockstepFabricTests",

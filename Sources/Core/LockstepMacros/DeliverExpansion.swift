@@ -17,7 +17,7 @@ extension ActorDescription {
         let dispatch = "switch call.method {\n\(cases.joined(separator: "\n"))\n}"
         return """
             /// Runs the method that a delivered call names.
-            \((atomicFunction + [dispatch]).inBraces(after: heading))
+            \([dispatch].inBraces(after: heading))
             """
     }
 
@@ -33,9 +33,8 @@ extension ActorDescription {
     /// True if an actor by key exists only after a method that is marked `@Creates`.
     var needsCreation: Bool { methods.contains { $0.elements.contains(where: \.creates) } }
 
-    /// The local function that runs a method, and restores the properties if the method throws.
-    private var atomicFunction: [String] {
-        guard hasAtomicMethods else { return [] }
+    /// The source of the method that runs an update or a handler, and restores the properties if that code throws.
+    var atomicMember: String {
         let copies = properties.flatMap { property in
             property.lines {
                 $0.hasUndoLog
@@ -45,13 +44,16 @@ extension ActorDescription {
         }
         let restoring = assignments { $0.hasUndoLog ? "self.\($0.name).rollBack()" : $0.assignment }
         let body = copies + [restoring.inBraces(after: "return try self.actorSystem.attempt(method)")]
-        return [body.inBraces(after: "func atomically<Value>(_ method: () throws -> Value) throws -> Value")]
+        return """
+            /// Runs an update, and restores the replicated properties if the update throws.
+            \(body.inBraces(after: "private func lockstepAtomically<Value>(_ method: () throws -> Value) throws -> Value"))
+            """
     }
 }
 
 extension MethodDescription {
     fileprivate func deliverCase(isOfShard: Bool, isAtomic: Bool, needsActor: Bool) -> String {
-        let invocation = isAtomic ? "try atomically { \(self.invocation) }" : self.invocation
+        let invocation = isAtomic ? "try self.lockstepAtomically { \(self.invocation) }" : self.invocation
         let arguments = parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
         let declarations = (hasActorKey ? ["let actorKey: Key"] : []) + arguments
         let statements =

@@ -8,6 +8,7 @@ extension ActorDescription {
         if !namesItsContext { members.append(contextMember) }
         if !takenNames.contains(.schema) { members.append(schemaMember) }
         if !takenNames.contains(.deliver) { members.append(deliverMember) }
+        if hasAtomicMethods { members.append(atomicMember) }
         if !takenNames.contains(.hashState) { members.append(hashStateMember) }
         if !takenNames.contains(.writeState) { members.append(writeStateMember) }
         if !takenNames.contains(.readState) { members.append(readStateMember) }

@@ -2,6 +2,7 @@ import Distributed
 import Foundation
 import LockstepCoreTesting
 import LockstepLog
+import LockstepShards
 import Synchronization
 import Testing
 
@@ -60,6 +61,44 @@ private distributed actor Caller {
     typealias Effect = String
 
     distributed func call(_ receivers: [String]) { for receiver in receivers { perform(receiver) } }
+}
+
+/// Counts the failures of its effects.
+@Replicated
+private distributed actor Retrier {
+    typealias Effect = Int
+    private var failures = 0
+
+    distributed func begin(_ count: Int) { for number in 0..<count { perform(number) } }
+
+    func effectFailed(_ failure: EffectFailure) {
+        Fault.occur()
+        failures += 1
+    }
+
+    @Query distributed func failureCount() -> Int { failures }
+}
+
+@Replicated(key: Int.self)
+private distributed actor Alarm {
+    private var rings = 0
+
+    @Keyed(by: "others") distributed func set(_ others: [Int]) {
+        for other in others { withActor(other) { _ = $0.timer("alarm", after: .zero).ring() } }
+    }
+
+    distributed func ring() {
+        Fault.occur()
+        rings += 1
+    }
+
+    distributed func snooze() { timer("snooze", after: .zero).wake() }
+
+    distributed func wake() { rings += 1 }
+
+    distributed func cancel() -> Bool { cancelTimer("alarm") }
+
+    @Query distributed func ringCount() -> Int { rings }
 }
 
 @Suite("Updates that crash the members of a durable group", .onOwnThreads, .timeLimit(.minutes(2)))
@@ -159,6 +198,33 @@ struct PoisonProcessTests {
         }
     }
 
+    @Test("After the timers of three keys have crashed the member, the other timers of that method wait, and calls run")
+    func timersOfManyKeys() async throws {
+        try await DurableCluster.with { cluster in
+            await cluster.runChild(Child(work: .setAlarms))
+            for _ in 0..<2 { await cluster.runChild(Child(work: .hostAlarms)) }
+            let alarms = try await cluster.start("a")[0].hostAlarms()
+            // This timer is due after all others.
+            try await alarms[0].snooze()
+            while try await alarms[0].ringCount() == 0 { try await Task.sleep(for: .milliseconds(5)) }
+            var waiting = 0
+            for key in 1...10 where try await alarms[key].cancel() { waiting += 1 }
+            #expect(waiting == 7)
+            try await alarms[1].ring()
+            #expect(try await alarms[1].ringCount() == 1)
+        }
+    }
+
+    @Test("After a handler has crashed the member twice, the further outcomes wait")
+    func handler() async throws {
+        try await DurableCluster.with { cluster in
+            for count in [5, 0] { await cluster.runChild(Child(work: .failEffects(count))) }
+            let retrier = try await cluster.start("a")[0].hostRetrier()
+            while try await retrier.group.status().timers < 3 { try await Task.sleep(for: .milliseconds(5)) }
+            #expect(try await retrier.failureCount() == 0)
+        }
+    }
+
     @Test("An effect whose closure has crashed the member waits for the next release, and other effects run")
     func effect() async throws {
         try await DurableCluster.with { cluster in
@@ -180,7 +246,10 @@ struct PoisonProcessTests {
 
 /// A member in another process, which its fault ends.
 private struct Child: Codable {
-    enum Work: Codable { case call, batch, timer, watch, effect, wait }
+    enum Work: Codable {
+        case call, batch, timer, watch, effect, setAlarms, hostAlarms, wait
+        case failEffects(Int)
+    }
 
     var node = "a"
     var expecting = 1
@@ -209,6 +278,9 @@ private func live(as child: Child, in cluster: String) async throws {
             await withDiscardingTaskGroup { $0.addTask { Fault.occur() } }
         }
         try await caller.call(["broken"])
+    case .setAlarms: try await node.hostAlarms()[0].set(Array(1...10))
+    case .hostAlarms: _ = try await node.hostAlarms()
+    case .failEffects(let count): try await node.hostRetrier().begin(count)
     case .wait: _ = try await node.hostBrittle()
     }
     try await Task.sleep(for: .seconds(60))
@@ -227,6 +299,18 @@ extension Node {
         options.build = build
         return try await host("brittle", options: options, performing: { receiver, _ in try await perform(receiver) }) {
             Caller(actorSystem: $0)
+        }
+    }
+
+    fileprivate func hostAlarms() async throws -> Alarm.Sharded {
+        try await host("alarms", shards: 1, options: DurableCluster.options) { Alarm(actorSystem: $0) }
+    }
+
+    fileprivate func hostRetrier() async throws -> Retrier.Handle {
+        var options = DurableCluster.options
+        options.effectAttemptsMax = 1
+        return try await host("brittle", options: options, performing: { _, _ in throw POSIXError(.ECONNREFUSED) }) {
+            Retrier(actorSystem: $0)
         }
     }
 

@@ -50,7 +50,7 @@ struct SkipTests {
         }
     }
 
-    private func offer(_ obstacle: LogOffer.Obstacle?, _ skips: LogSkips = LogSkips()) -> LogOffer {
+    private func offer(_ obstacle: LoadObstacle?, _ skips: LogSkips = LogSkips()) -> LogOffer {
         var end = LogPosition()
         end.term = 1
         end.index = 1000
@@ -66,9 +66,12 @@ struct SkipTests {
         let crashed = LogChoice(among: [1: offer(.crash(early)), 2: offer(.crash(late))])
         #expect(crashed.skipped == [late] && Array(crashed.loadable.keys) == [2])
         var pending = [1: offer(nil), 2: offer(nil), 3: offer(nil)] as [UInt64: LogOffer]
-        for (directory, level) in [1: 2, 2: 1, 3: 1] as [UInt64: Int] { pending[directory]?.levelIfPending = level }
+        for (directory, level) in [1: 2, 2: 1, 3: 1] as [UInt64: Int] {
+            pending[directory]?.level = level
+            pending[directory]?.isPending = true
+        }
         #expect(LogChoice.sources(among: [1, 2, 3], of: pending) == [2])
-        pending[3]?.levelIfPending = nil
+        pending[3]?.isPending = false
         #expect(LogChoice.sources(among: [1, 2, 3], of: pending) == [3])
         #expect(LogChoice(among: [1: offer(.otherRelease)]).problem?.contains("Start that release") == true)
     }

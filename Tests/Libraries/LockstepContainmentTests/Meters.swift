@@ -1,5 +1,6 @@
 import LockstepShards
 import LockstepTesting
+import Testing
 
 // Releases of one actor. None of the changed methods checks the group's level.
 
@@ -122,6 +123,15 @@ extension TestCluster {
         try await self[name].leave()
         try await start([name])
         return try self[name]
+    }
+
+    /// Hosts the first release on all nodes, and returns the handle of the last node.
+    @discardableResult
+    func hostFirstPrice() async throws -> FirstPrice.Meter.Sharded {
+        var handle: (any ShardedHandle)?
+        for name in names { handle = try await MeterRelease.firstPrice.host(on: self[name], options: usualOptions) }
+        try await waitUntilReady()
+        return try #require(handle as? FirstPrice.Meter.Sharded)
     }
 
     /// Waits until all nodes have their replicas.

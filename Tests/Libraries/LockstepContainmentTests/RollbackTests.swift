@@ -34,6 +34,13 @@ private distributed actor Desk {
 private distributed actor Table {
     private var cents = KeyedMap<String, Int>()
 
+    @Keyed(by: "account") distributed func order(for account: String) { call(Desk.self, "desk").book(-1) }
+
+    func effectFailed(_ failure: EffectFailure) {
+        credit("a", -5)
+        credit("fees", 5)
+    }
+
     @Keyed(by: "account") distributed func add(_ amount: Int, to account: String) {
         cents[account, default: 0] += amount
     }
@@ -61,6 +68,15 @@ private struct Tags: Codable, Sendable {
         names = try decoder.container(keyedBy: CodingKeys.self).decode([String].self, forKey: .names)
         if names.count > 3 { throw Refused() }
     }
+}
+
+@Replicated
+private distributed actor Profile {
+    private var tags = Tags()
+
+    distributed func tag() { tags.names.append("tag") }
+
+    @Query distributed func count() -> Int { tags.names.count }
 }
 
 @Replicated(key: String.self)
@@ -171,6 +187,17 @@ struct RollbackTests {
         }
     }
 
+    @Test("A handler of a keyed map that uses a key without naming it changes nothing")
+    func unnamedKeyInHandler() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            _ = try await cluster.host("desk", performing: { _, _ in }) { Desk(actorSystem: $0) }
+            let table = try await cluster["a"].host("table", shards: 1) { Table(actorSystem: $0) }
+            try await table.order(for: "a")
+            try await cluster.advanceClock(by: .seconds(1))
+            #expect(try await table.all.total() == [0])
+        }
+    }
+
     @Test(
         "A closure of withActor that throws is rolled back, although the method catches its error", arguments: [1, 2])
     func caughtError(shards: Int) async throws {
@@ -191,6 +218,38 @@ struct RollbackTests {
             #expect(await code { try await stocks["b"].tag() } == .encodingFailed)
             #expect(await code { try await stocks["a"].give(to: "b") } == .encodingFailed)
             for key in ["a", "b"] { #expect(try await stocks[key].receive(0) == 0) }
+        }
+    }
+
+    @Test("A state without a key that cannot be decoded replaces no log, so the node starts again")
+    func undecodableGroup() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            var profile = try await cluster["a"].host("profile", options: cluster.usualOptions) {
+                Profile(actorSystem: $0)
+            }
+            for _ in 0..<4 { try await profile.tag() }
+            let error = await #expect(throws: LockstepError.self) { try await profile.group.takeSnapshot() }
+            #expect(error?.message.contains("\"tags\"") == true)
+            profile = try await cluster.restart("a").host("profile", options: cluster.usualOptions) {
+                Profile(actorSystem: $0)
+            }
+            #expect(try await profile.count() == 4)
+        }
+    }
+
+    @Test("A watcher of a key is told that it has lagged if the shards have begun anew")
+    func watcherOfLostHistory() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            var room = try await cluster["a"].host("rooms", shards: 1) { Room(actorSystem: $0) }["a"]
+            try await room.begin(["ann", "bob"])
+            let cursor = try await room.cursor()
+            _ = try await room.move(1)
+            room = try await cluster.restart("a").host("rooms", shards: 1) { Room(actorSystem: $0) }["a"]
+            try await room.begin(["ann", "bob"])
+            _ = try await room.move(2)
+            guard case .lagged? = try await room.changes(after: cursor).first(where: { _ in true }) else {
+                throw Refused()
+            }
         }
     }
 

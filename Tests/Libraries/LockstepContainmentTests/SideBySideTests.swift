@@ -31,6 +31,29 @@ private enum SecondLimit {
     }
 }
 
+private enum Silent {
+    @Replicated distributed actor Shop {
+        typealias Effect = Int
+
+        distributed func sell() { perform(1) }
+
+        distributed func remind() {}
+    }
+}
+
+private enum Reminding {
+    @Replicated distributed actor Shop {
+        typealias Effect = Int
+
+        distributed func sell() {
+            after(.seconds(3600)).remind()
+            perform(1)
+        }
+
+        distributed func remind() {}
+    }
+}
+
 @Suite("Two builds that run side by side", .timeLimit(.minutes(2)))
 struct SideBySideTests {
     /// Returns the value of a call; nil if the replica was refilled while the call ran.
@@ -102,6 +125,47 @@ struct SideBySideTests {
             #expect([nil, 90].contains(try? await awaited))
             try await cluster.waitUntilReady()
             #expect(try await new.rest() == 90)
+        }
+    }
+
+    @Test(
+        "A build that only sets a further timer is outvoted too, because it would give later effects other IDs")
+    func furtherTimer() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let perform: @Sendable (Int, EffectID) -> Void = { _, _ in }
+            var options = GroupOptions()
+            options.build = 1
+            let old = try await cluster["a"].host("shop", options: options, performing: perform) {
+                Silent.Shop(actorSystem: $0)
+            }
+            _ = try await cluster["b"].host("shop", options: options, performing: perform) {
+                Silent.Shop(actorSystem: $0)
+            }
+            options.build = 2
+            let new = try await cluster["c"].host("shop", options: options, performing: perform) {
+                Reminding.Shop(actorSystem: $0)
+            }
+            try await old.remind()
+            try await old.sell()
+            try await waitUntil { try await unlessRefilled { try await new.remind() } != nil }
+            #expect(try await new.group.status().timers == 0)
+        }
+    }
+
+    @Test("A member of the previous release can leave while it outvotes the upgraded member at each call")
+    func leaveWhileDiffering() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let meters = try await cluster.hostFirstPrice()
+            try await MeterRelease.secondPrice.host(on: cluster.restart("a"), options: cluster.usualOptions)
+            try await cluster.waitUntilReady()
+            let calls = Task { while true { _ = try await unlessRefilled { try await meters["ann"].use(1) } } }
+            defer { calls.cancel() }
+            let view = try cluster["b"].membership.view.number
+            try await waitUntil { try cluster["b"].membership.view.number > view }
+            let leaving = try cluster["b"]
+            await leaving.leave(within: leaving.configuration.leaveTimeout)
+            // This throws if the node has given up its hand-over.
+            try await leaving.run()
         }
     }
 

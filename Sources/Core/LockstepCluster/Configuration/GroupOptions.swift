@@ -16,7 +16,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// The response to replicas that provably differ. A group only reports them while any member that hosts it asks for that.
     public var onDivergence = DivergenceResponse.repair
     /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
-    /// member runs the effects.
+    /// member runs the effects. A change of the view cancels the running attempts, and begins the count again.
     public var effectAttemptsMax: Int?
     /// The number of external effects of one case that a group or a shard attempts at once, from 1 to 4,096. As many retries may run beside them.
     ///

@@ -19,7 +19,10 @@ package final class DeferredCollections: @unchecked Sendable {
 
     private var collections: [DeferredCollection] = []
 
-    package init() {}
+    /// True if each value with a `Codable` conformance of its own is decoded again after it is written.
+    let checksDecoding: Bool
+
+    package init(checksDecoding: Bool) { self.checksDecoding = checksDecoding }
 
     package var count: Int { collections.count }
 

@@ -102,9 +102,25 @@ extension WireWriter {
     mutating func writeTree<T: Encodable>(_ value: T) throws {
         guard calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
         if try writeData(value) { return }
+        let snapshot = calls == 0 && !unifiesNaN ? DeferredCollections.current : nil
+        let placeholders = snapshot?.count
         let node = TreeNode(TreeStore(nestedIn: self), depth: depth)
         try value.encode(to: TreeEncoder(node: node, calls: calls + 1, codingPath: []))
+        let start = count
         try node.emit(to: &self)
+        // A value with a placeholder is not complete yet.
+        if let snapshot, snapshot.checksDecoding, snapshot.count == placeholders {
+            try checkDecoding(T.self, at: start)
+        }
+    }
+
+    /// Throws unless the last value can be decoded. Its `init(from:)` may refuse what its `encode(to:)` has written.
+    private func checkDecoding(_ type: Any.Type, at start: Int) throws {
+        guard let type = type as? any Decodable.Type else { return }
+        try withBytes { bytes in
+            var reader = WireReader(.init(rebasing: bytes[start...]))
+            _ = try reader.read(type)
+        }
     }
 
     /// Writes Foundation's `Data` without a copy in a tree. Returns false for any other value, and for empty data.

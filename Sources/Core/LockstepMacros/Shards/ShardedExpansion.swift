@@ -38,6 +38,11 @@ extension ActorDescription {
                 }
             }
 
+            /// Runs a handler of a replica, and rolls it back if it fails.
+            \(access)static var runHandler: (isolated \(name), () -> Swift.Void) throws -> Swift.Void {
+                { actor, handler in \(hasAtomicMethods ? "try actor.lockstepAtomically(handler)" : "handler()") }
+            }
+
             \(keyedMapsMember)
             """
         let outlet = """

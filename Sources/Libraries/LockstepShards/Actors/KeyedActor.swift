@@ -80,7 +80,9 @@ extension KeyedActor {
     public func cancelTimer(_ name: String) -> Bool {
         // The key has been decoded or named, so it has an encoding.
         guard let owner = try? lockstepActors.runningOwner, let shard = lockstepActors.shard else { return false }
-        return shard.cancelTimer(owner.item(ofTimer: name)) { _ in true }
+        let wasPending = shard.cancelTimer(owner.item(ofTimer: name)) { _ in true }
+        if wasPending { actorSystem.noteForComparison(["cancelled timer": name]) }
+        return wasPending
     }
 
     /// Gives this actor's variables their initial values, cancels its timers, and frees its memory.

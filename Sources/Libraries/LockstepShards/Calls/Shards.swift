@@ -303,6 +303,9 @@ public protocol ShardedHandle<Replica>: Sendable {
     /// Passes each ``KeyedMap`` of a replica to some work.
     static var visitMaps: (isolated Replica, inout KeyedMapVisit) -> Void { get }
 
+    /// Runs a handler of a replica, and rolls it back if it fails.
+    static var runHandler: (isolated Replica, () -> Void) throws -> Void { get }
+
     /// The keyed maps of the actor, with their migrations.
     static var keyedMaps: KeyedMapList { get }
 }

@@ -65,8 +65,10 @@ final class ChangeWatchers: Sendable {
             var all = watchers.removeValue(forKey: shard) ?? []
             let firstWoken = all.partition { watcher in
                 let mayHaveChanged = latest[watcher.owner, default: start] > watcher.sequence
+                let hasBegunAnew = news.sequence < watcher.sequence
                 let hasMoved = news.pointers[Slot.of(digest: watcher.owner)] != shard
-                return mayHaveChanged || hasMoved || watcher.deadline < present || watcher.reply.isAnswered
+                return mayHaveChanged || hasBegunAnew || hasMoved || watcher.deadline < present
+                    || watcher.reply.isAnswered
             }
             let woken = Array(all[firstWoken...])
             all.removeLast(woken.count)

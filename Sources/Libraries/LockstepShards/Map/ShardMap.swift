@@ -40,6 +40,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
 
     private var state = Summary()
     private var epoch = 0
+    private var epochStart = Timestamp(nanoseconds: 0)
     /// The latest epoch that a shard has named. It is above `epoch` if the map comes from an older backup.
     private var latestEpoch = 0
     /// The number of messages to each shard in this epoch.
@@ -84,6 +85,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     @Query distributed func groupCount() -> Int { state.groupCount }
 
     private func beginEpoch() throws {
+        epochStart = context.now
         epoch += 1
         sent = []
         orders = []
@@ -95,7 +97,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     private func beginNewShards() throws {
         for shard in sent.count..<state.groupCount {
             sent.append(0)
-            try send(.begin(state.layout), to: shard)
+            try send(.begin(state.layout, time: epochStart), to: shard)
             if let clients { try send(.formerClients(clients.ended), to: shard) }
         }
     }

@@ -248,7 +248,9 @@ public final class Shard {
     where Actor.Sharded: ShardedHandle<Actor> {
         let sender = settlement.sender
         guard let actors, let key = sender.actorKey else {
-            return try run(NamedKeys(sender.keys), in: actor) { actor.handle(settlement.outcome, of: sender.id) }
+            return try run(NamedKeys(sender.keys), in: actor) {
+                try Actor.Sharded.runHandler(actor) { actor.handle(settlement.outcome, of: sender.id) }
+            }
         }
         try actors.runHandler(for: settlement, ofKey: key, on: actor)
     }

@@ -173,7 +173,8 @@ struct ShardMessage: Codable, Sendable {
         case ping(survey: Int, received: Int)
         case pong(survey: Int)
         /// Begins an epoch, in which the shard owns its slots of this layout.
-        case begin(SlotLayout)
+        /// `time` is that of the epoch's beginning in the map.
+        case begin(SlotLayout, time: Timestamp)
         case move(MoveOrder)
         case survey(Int)
         case halt(reason: String)

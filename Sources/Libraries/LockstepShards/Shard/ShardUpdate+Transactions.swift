@@ -12,7 +12,7 @@ extension ShardUpdate {
         let caller: CrossShardTransaction.Caller
         var ticket: Int64 = 0
         switch system.origin {
-        case .timer: caller = .timer
+        case .timer, .timerOfKey: caller = .timer
         case .group(let address):
             caller = .group(address)
             ticket = shard.ticketForGroups(in: system)
@@ -158,9 +158,14 @@ extension ShardUpdate {
         let context = system.context
         system.context.assume(transaction.context?.value)
         defer { system.context.restoreCaller(of: context) }
-        // A full outbox must not refuse a timer that has waited for its keys.
+        // A full outbox must not refuse a timer that has waited for its keys, and the traps of timers refuse no task.
         let origin = system.origin
-        if case .timer = transaction.caller { system.origin = .timer }
+        system.origin =
+            switch transaction.caller {
+            case .timer: .timer
+            case .ticket: .task
+            case .group(let address): .group(address)
+            }
         defer { system.origin = origin }
         let received = transaction.borrowed
         let saved = received.isEmpty ? nil : visit(KeyedMapVisit(.save))

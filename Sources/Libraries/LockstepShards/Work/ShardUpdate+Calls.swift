@@ -131,21 +131,24 @@ extension ShardUpdate {
         }
         if let error = system.skipError { throw error }
         do {
-            try runHandler(settlement)
-        } catch let error as LockstepError where error.code == .outboxFull && shard.hasActorsByKey {
-            try retry(settlement)
+            try system.runHandler(of: settlement.outcome, for: settlement.sender.keys) { try runHandler(settlement) }
+        } catch let error as LockstepError {
+            let end = system.takeEndOfRefusal()
+            guard end != nil || error.code == .outboxFull && shard.hasActorsByKey else { throw error }
+            try retry(settlement, at: end)
         }
         if let failure = system.takeLeaveFailure() { throw failure }
     }
 
-    /// Lets a timer bring an outcome again, because a full outbox has undone its handler.
-    private func retry(_ settlement: Settlement) throws {
+    /// Lets a timer bring an outcome again, because its handler was refused or undone.
+    private func retry(_ settlement: Settlement, at time: Timestamp?) throws {
         var settlement = settlement
         // The timer may run in another shard, where the call's number means nothing.
         settlement.sender.receivers = []
         let id = settlement.sender.id
         let timer = KeyTimer(
-            due: 0, order: id.order, serial: id.serial, call: try ShardMethod.settle.call(settlement), otherKeys: [])
-        postpone(timer, as: KeyItem(owner: settlement.sender.keys[0], number: id.serial))
+            due: 0, order: id.order, serial: id.serial, call: try ShardMethod.settle.call(settlement),
+            otherKeys: Array(settlement.sender.keys.dropFirst()))
+        postpone(timer, as: KeyItem(owner: settlement.sender.keys[0], number: id.serial), until: time)
     }
 }

@@ -52,23 +52,25 @@ extension ShardUpdate {
         if mustWait, !firing.hasFailed { return .result([]) }
         set(timer.next(at: system.context.now), as: firing.item)
         if firing.hasFailed { return .result([]) }
-        // Unlike the timer of a group, this timer can wait. So a full outbox may refuse it, as it refuses a task.
-        system.origin = .task
+        system.origin = .timerOfKey
         let runs = shard.scope.runs
         let outcome = commit(timer.call)
         let hasChangedNothing = shard.scope.runs == runs || shard.hasActorsByKey
-        guard hasChangedNothing, case .failure(let error) = outcome.answer, error.code == .outboxFull else {
+        if let end = system.takeEndOfRefusal() {
+            postpone(timer, as: firing.item, until: end)
+        } else if hasChangedNothing, case .failure(let error) = outcome.answer, error.code == .outboxFull {
+            postpone(timer, as: firing.item)
+        } else {
             return outcome
         }
-        postpone(timer, as: firing.item)
         return .result([])
     }
 
-    /// Lets a call that a full outbox has refused run later.
-    func postpone(_ timer: KeyTimer, as item: KeyItem) {
+    /// Lets a call that was refused run later: at a time, or else after a pause that grows with each refusal.
+    func postpone(_ timer: KeyTimer, as item: KeyItem, until time: Timestamp? = nil) {
         var timer = timer
         let refusals = timer.refusals ?? 0
-        timer.retryAt = (system.context.now + .seconds(1 << min(refusals, Self.doublingsMax))).nanoseconds
+        timer.retryAt = (time ?? system.context.now + .seconds(1 << min(refusals, Self.doublingsMax))).nanoseconds
         timer.refusals = refusals + 1
         set(timer, as: item)
     }

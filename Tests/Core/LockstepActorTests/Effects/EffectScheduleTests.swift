@@ -30,6 +30,22 @@ struct EffectScheduleTests {
         #expect(schedule.takeReady(at: 2).map(\.place.index) == [17])
     }
 
+    @Test(
+        "The hanging attempts of many keys delay the effect of another key by one second at most",
+        arguments: [(600, 1), (32, 16)])
+    func hangingKeys(keys: UInt64, effects: Int) {
+        var schedule = EffectSchedule(slotCount: 16)
+        for key in 0..<keys {
+            for index in 0..<effects {
+                schedule.add([], of: key, at: EffectID.Place(version: 3 + key, index: index), now: 0)
+            }
+        }
+        let seconds: Int64 = keys == 32 ? 40 : 5
+        for time in 0..<seconds { _ = schedule.takeReady(at: time * second) }
+        schedule.add([], of: keys, at: healthy, now: seconds * second)
+        #expect(schedule.takeReady(at: seconds * second).contains { $0.place == healthy })
+    }
+
     @Test("The retries of thousands of effects do not delay a new effect")
     func retriesHaveTheirOwnSlots() {
         var schedule = schedule(of: 3200)

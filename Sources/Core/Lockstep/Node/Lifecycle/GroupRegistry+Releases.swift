@@ -6,6 +6,8 @@ extension GroupRegistry {
     func checkStateOfOtherRelease(in log: GroupLog) async throws {
         guard log.needsStateOfOtherRelease else { return }
         let end = log.node.store.reader(of: log.group.name).history.end
+        // If one group raised its level and another refused this release, neither release could start afterwards.
+        let mayRaiseLevel = log.isPastRollback
         // The member that has the state may still be reading its directory.
         let deadline = log.node.configuration.diskTimeout.deadline
         while true {
@@ -16,7 +18,9 @@ extension GroupRegistry {
             ) {
                 let isRunning = pollers.first.run { loop in
                     let entry = loop.catalogue.state.durable(log.group)
-                    reply.succeed((entry?.hasState(upTo: end) == true, loop.view.members.count == 1))
+                    reply.succeed(
+                        (entry?.hasState(upTo: end, mayRaiseLevel: mayRaiseLevel) == true, loop.view.members.count == 1)
+                    )
                 }
                 if !isRunning { reply.fail(LockstepError.hasLeft) }
             }

@@ -106,7 +106,13 @@ package enum CallOrigin {
     /// A task of a member or a client.
     case task
     case timer
+    /// The timer of a key. Unlike the timer of a group, it can always wait, so a full outbox may refuse it as it refuses a task.
+    case timerOfKey
     case group(ReturnAddress)
+
+    var isTask: Bool { if case .task = self { true } else { false } }
+
+    var isTimerOfKey: Bool { if case .timerOfKey = self { true } else { false } }
 }
 
 extension CallHeader {

@@ -159,10 +159,13 @@ private struct AttemptQueue {
     private var running: Deque<TimedEffect> = []
     /// The effects whose attempt has begun and not ended, with or without a slot.
     private var inFlight: Set<EffectID.Place> = []
+    private var takesNewest = false
 
     init(slotCount: Int) { self.slotCount = slotCount }
 
-    private var isFull: Bool { inFlight.count >= slotCount * EffectSchedule.inFlightPerSlot }
+    private var inFlightMax: Int { slotCount * EffectSchedule.inFlightPerSlot }
+
+    private var isFull: Bool { inFlight.count >= inFlightMax }
 
     var nextTime: Int64? { turns.isEmpty || isFull ? nil : running.first?.time }
 
@@ -178,11 +181,18 @@ private struct AttemptQueue {
         planTurn(of: attempt.owner)
     }
 
+    /// Takes the next turn. A backlog of lanes is served from both ends, like that of one lane.
+    private mutating func takeTurn() -> UInt64?? {
+        takesNewest = turns.count > slotCount && !takesNewest
+        return takesNewest ? turns.popLast() : turns.popFirst()
+    }
+
     /// Gives a lane a turn if it may begin an attempt, and forgets an idle lane.
     private mutating func planTurn(of owner: UInt64?) {
         guard let lane = lanes[owner], !lane.hasTurn else { return }
         // A key whose receiver hangs must leave room for the attempts of other keys.
-        let hasRoom = owner == nil || lane.inFlightCount < slotCount
+        let limit = 2 * inFlight.count < inFlightMax ? slotCount : 1
+        let hasRoom = owner == nil || lane.inFlightCount < limit
         if lane.waiting.isEmpty, lane.inFlightCount == 0 { lanes[owner] = nil }
         guard !lane.waiting.isEmpty, hasRoom else { return }
         lanes[owner]?.hasTurn = true
@@ -194,7 +204,7 @@ private struct AttemptQueue {
     {
         while let first = running.first, first.time <= now { running.removeFirst() }
         var taken: [EffectSchedule.Attempt] = []
-        while running.count < slotCount, !isFull, let owner = turns.popFirst() {
+        while running.count < slotCount, !isFull, let owner = takeTurn() {
             lanes[owner]?.hasTurn = false
             if let next = lanes[owner]?.takeNext(at: now), let attempt = attempts[next.place] {
                 running.append(TimedEffect(time: now + EffectSchedule.patience, place: next.place))

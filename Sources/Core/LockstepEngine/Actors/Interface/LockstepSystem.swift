@@ -80,6 +80,8 @@ public final class LockstepSystem: DistributedActorSystem {
         /// The numbers of that entry's calls that have crashed the members, and the calls that were skipped for that reason.
         var crashedCalls: [UInt64] = []
         var skippedCalls: [EncodedCall] = []
+        /// The time until which the running timer or handler must wait, because such calls have crashed the members.
+        var endOfRefusal: Timestamp?
         /// The replicas of the group, and this node's place among them.
         var replicas: [ClusterView.Member]
         var place: Int
@@ -203,8 +205,9 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Cancels a timer or an external effect; returns false if it is not pending.
     func cancel(_ id: EffectID) -> Bool {
         checkMayLeave()
-        if let wasPending = effectOwner?.cancel(id, in: self) { return wasPending }
-        return cancel(ofGroup: id)
+        let wasPending = effectOwner?.cancel(id, in: self) ?? cancel(ofGroup: id)
+        if wasPending { noteForComparison(request: "cancellation", id) }
+        return wasPending
     }
 
     /// Takes a timer or an external effect from the group; returns false if it is not pending.
@@ -224,7 +227,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Publishes an update's change, at once or when its keyed method ends.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
-        if resultsHash != nil { noteForComparison(change) }
+        noteForComparison(change)
         if effectOwner?.take(change: change, for: clients) == true { return }
         guard isAttempting else { return publishToGroup(change, to: clients) }
         running.value.attempt?.changes.append((change, clients))
@@ -309,9 +312,19 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Adds the result or a published change of an update to ``resultsHash``.
     @usableFromInline
-    func noteForComparison(_ result: some Encodable) {
+    package func noteForComparison(_ result: some Encodable) {
+        guard resultsHash != nil else { return }
         let hash = StateHasher.digest(seed: version) { try $0.write(result) }
         running.value.resultsHash? &+= hash
+    }
+
+    /// Adds a timer, a call, an effect or a cancellation to ``resultsHash``, without its arguments, whose bytes may differ between releases.
+    ///
+    /// The report on finished work names that work by its ID. A replica that has numbered it differently would do that work again.
+    @discardableResult
+    func noteForComparison(request: @autoclosure () -> String, _ id: EffectID) -> EffectID {
+        if resultsHash != nil { noteForComparison([request(): id]) }
+        return id
     }
 
     /// Adds the error of an update to ``resultsHash``. Of an error that is not `Codable`, and of Lockstep's own, only the name counts,
@@ -444,7 +457,7 @@ public final class LockstepSystem: DistributedActorSystem {
         let method = call.method
         let isDueTimer = call.isDueTimer
         running.value.method = method
-        if let count = running.value.callsOfEntry { try beginLoggedCall(call, number: count + 1) }
+        if running.value.callsOfEntry != nil { try beginLoggedCall(call) }
         for request in running.value.effects.unseenRequests.all where request.method == method {
             guard count(of: request.work) >= request.work.limitOfUnseenRequests else { continue }
             if let refusal = refusal(ofMethodLeaving: request.work, isDueTimer: isDueTimer) { throw refusal }
@@ -529,18 +542,59 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Returns the calls that were skipped since the last call of this method.
     func takeSkippedCalls() -> [EncodedCall] { exchange(&running.value.skippedCalls, with: []) }
 
-    private func beginLoggedCall(_ call: borrowing Delivery, number: UInt64) throws(LockstepError) {
-        running.value.callsOfEntry = number
-        lockstep_crash_mark_call(number)
-        let hasCrashed = running.value.crashedCalls.contains(number)
-        guard hasCrashed || !running.value.effects.trappedCalls.isEmpty else { return }
-        let subject = call.subject(byKey: effectOwner?.hasActorsByKey == true)
+    /// Returns the time until which the last timer or handler must wait after repeated traps, and forgets that time.
+    package func takeEndOfRefusal() -> Timestamp? { running.value.endOfRefusal.take() }
+
+    private func beginLoggedCall(_ call: borrowing Delivery) throws(LockstepError) {
+        guard let hasCrashed = countCall() else { return }
+        if hasCrashed { running.value.skippedCalls.append(call.call) }
+        let subject = TrappedCalls.Subject(
+            method: StableHash.mix(UInt64(call.method), 0),
+            call: call.subject(byKey: effectOwner?.hasActorsByKey == true), isDeferred: !origin.isTask)
+        try admit(subject, hasCrashed: hasCrashed, canWait: call.isDueTimer || origin.isTimerOfKey)
+    }
+
+    /// Runs the handler of an outcome as a call of its own. Throws instead if it has crashed the members; after repeated crashes,
+    /// ``takeEndOfRefusal()`` says when to try again.
+    ///
+    /// - Parameter keys: The positions of the keys that get the outcome.
+    package func runHandler(of outcome: EncodedOutcome, for keys: [UInt64], _ handler: () throws -> Void) throws {
+        defer { lockstep_crash_mark_call(0) }
+        if let hasCrashed = countCall() {
+            let name = outcome.hasReturned ? "effectSucceeded(_:)" : "effectFailed(_:)"
+            if hasCrashed {
+                logger.error(
+                    "a handler has crashed the members, and is skipped",
+                    metadata: ["group": "\(group)", "handler": "\(name)", "version": "\(version)"])
+            }
+            let method = StableHash.of(name)
+            let subject = TrappedCalls.Subject(
+                method: method, call: keys.reduce(~method, StableHash.mix), isDeferred: true)
+            try admit(subject, hasCrashed: hasCrashed, canWait: true)
+        }
+        try handler()
+    }
+
+    /// Numbers the next call of a log's entry, and returns whether it has crashed the members; nil if no trap can concern the call.
+    private func countCall() -> Bool? {
+        guard let count = running.value.callsOfEntry else { return nil }
+        running.value.callsOfEntry = count + 1
+        lockstep_crash_mark_call(count + 1)
+        let hasCrashed = running.value.crashedCalls.contains(count + 1)
+        return hasCrashed || !running.value.effects.trappedCalls.isEmpty ? hasCrashed : nil
+    }
+
+    /// Throws if a call has crashed the members, or if such calls have done so repeatedly.
+    private func admit(_ subject: TrappedCalls.Subject, hasCrashed: Bool, canWait: Bool) throws(LockstepError) {
         let now = running.value.context.now
-        guard hasCrashed else { return try running.value.effects.trappedCalls.check(subject, at: now) }
-        running.value.effects.trappedCalls.note(subject, at: now)
-        running.value.skippedCalls.append(call.call)
-        // The error becomes part of the state, so it omits the method's name, which may differ between releases.
-        throw .skipped("A call of version \(version)")
+        guard !hasCrashed else {
+            running.value.effects.trappedCalls.noteTrap(of: subject, at: now)
+            // The error becomes part of the state, so it omits the method's name, which may differ between releases.
+            throw .skipped("A call of version \(version)")
+        }
+        guard let end = running.value.effects.trappedCalls.endOfRefusal(of: subject, at: now) else { return }
+        if canWait { running.value.endOfRefusal = end }
+        throw TrappedCalls.refusal(for: end - now)
     }
 
     // MARK: - State of the replica beside the actor's own

@@ -49,15 +49,19 @@ public struct Outlet: Sendable {
         case .timer(let system, let plan):
             try system.checkRoom(for: .timers)
             let call = try EncodedCall(method, arguments)
-            return try system.effectOwner?.take(.timer(call, plan, keys: keys), in: system)
+            let id =
+                try system.effectOwner?.take(.timer(call, plan, keys: keys), in: system)
                 ?? system.setTimer(call, due: plan.due, period: plan.period)
+            return system.noteForComparison(request: "timer \(plan.due) \(plan.period ?? 0) \(keys)", id)
         case .group(let system, let target, isOfRuntime: true):
             return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: true)
         case .group(let system, let target, isOfRuntime: false):
             try system.checkRoom(for: .calls)
             let call = OutgoingCall(group: target.group, type: target.type, call: try EncodedCall(method, arguments))
-            return try system.effectOwner?.take(.call(call, keys: keys), in: system)
+            let id =
+                try system.effectOwner?.take(.call(call, keys: keys), in: system)
                 ?? system.leave(call.call, to: target, isOfRuntime: false)
+            return system.noteForComparison(request: "call \(target.group) \(keys)", id)
         }
     }
 }

@@ -52,6 +52,7 @@ import Distributed
     named(lockstepShard),
     named(schema),
     named(deliver),
+    named(lockstepAtomically),
     named(hashState),
     named(writeState),
     named(readState)

@@ -76,12 +76,10 @@ extension ReplicatedActor {
             var encoded = CallArguments()
             try encoded.addAll { try $0.add(effect) }
             let bytes = encoded.bytes
-            if let id = try actorSystem.effectOwner?.take(.effect(bytes, isOrdered: inOrder), in: actorSystem) {
-                return id
-            }
-            let id = actorSystem.reserveEffectID()
-            actorSystem.add(PendingEffect(bytes, turn: inOrder ? .inOrder : .now), as: id)
-            return id
+            let owned = try actorSystem.effectOwner?.take(.effect(bytes, isOrdered: inOrder), in: actorSystem)
+            let id = owned ?? actorSystem.reserveEffectID()
+            if owned == nil { actorSystem.add(PendingEffect(bytes, turn: inOrder ? .inOrder : .now), as: id) }
+            return actorSystem.noteForComparison(request: inOrder ? "ordered effect" : "effect", id)
         } catch {
             return actorSystem.noteLeaveFailure(error)
         }

@@ -90,6 +90,7 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
             delivery.isDueTimer = true
             actor.deliver(&delivery)
         }
+        if let end = system.takeEndOfRefusal() { return postpone(timer, at: place, until: end) }
         if let work = system.takeAwaitedRoom() {
             system.withEffects { $0.timers.putBack(timer, at: place) }
             return driver.hold(timer: place, untilRoomFor: work)
@@ -176,8 +177,23 @@ final class ReplicaEffects<Actor: ReplicatedActor>: EffectRunner {
             return runLater(.missedOutcome(PlacedOutcome(place: place, outcome: outcome)), at: place)
         }
         guard !settleWithKeys(outcome, of: id, on: actor), system.effectOwner?.hasActorsByKey != true else { return }
-        actor.handle(outcome, of: id)
+        // A handler that has crashed the members is skipped and logged. A handler that is only refused runs later.
+        try? system.runHandler(of: outcome, for: []) { actor.handle(outcome, of: id) }
         system.logLeaveFailure()
+        guard let end = system.takeEndOfRefusal() else { return }
+        let notice = RuntimeNotice.missedOutcome(PlacedOutcome(place: place, outcome: outcome))
+        postpone(Timers.Timer(notice.call, due: end), at: place, until: end)
+    }
+
+    private func postpone(_ timer: Timers.Timer, at place: EffectID.Place, until end: Timestamp) {
+        var timer = timer
+        timer.due = end
+        let now = system.timeOfLastUpdate
+        system.withEffects { effects in
+            // A repeating timer has been set again already.
+            _ = effects.timers.take(place)
+            effects.timers.setAgain(timer, at: place, present: now)
+        }
     }
 
     /// Passes an outcome to the keys that own its work, also in a skipped update, because their later calls wait for it. Returns false

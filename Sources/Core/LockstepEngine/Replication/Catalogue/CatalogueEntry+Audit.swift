@@ -37,6 +37,7 @@ extension CatalogueEntry {
             if !owesBallot { audit.beginPoll(about: properties, followsUpgrade: audit.wasUpgraded && !wasEqual) }
         case .outvoted(let losers, let properties, let number):
             guard stage == .active, number == view.number, audit.disputed == nil else { break }
+            noteOutvoted(losers)
             let minority = losers.union(audit.finding?.minority ?? [])
             audit.finding = AuditPoll.Finding(properties: properties, minority: minority)
             audit.poll = nil

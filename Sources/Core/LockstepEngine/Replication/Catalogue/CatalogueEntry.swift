@@ -67,6 +67,10 @@ struct CatalogueEntry: Codable, Sendable {
         var hasRefused = false
         /// True if a custom placement has not chosen the member, which is then no voter of a durable group.
         var isPassedOver = false
+        /// True if the last recovery of a durable group has had the member's log to choose from.
+        var hasOffered = false
+        /// True from a difference with another build until the member has the state again.
+        var isOutvoted = false
 
         /// True while the member is being given the state.
         var isRestoring: Bool { status == .restoring && !hasRefused }
@@ -140,10 +144,13 @@ struct CatalogueEntry: Codable, Sendable {
     mutating func noteRestored(_ node: UInt64) {
         guard hosts[node]?.status == .restoring else { return }
         hosts[node]?.status = .whole
+        hosts[node]?.isOutvoted = false
         audit.repeatPoll()
         // The member may have taken its state from the minority.
         audit.finding?.minority?.insert(node)
     }
+
+    mutating func noteOutvoted(_ nodes: Set<UInt64>) { for node in nodes { hosts[node]?.isOutvoted = true } }
 
     /// Lets a member whose replica was stopped have a replica again.
     mutating func allowRefill(of node: UInt64) {
@@ -264,7 +271,9 @@ struct CatalogueEntry: Codable, Sendable {
     private mutating func enterDurable(_ view: ClusterView, _ loads: ReplicaLoads) {
         recoveryTime = nil
         durable?.keep(only: view)
-        if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
+        if stage == .active, !canBegin(with: replicas) || isOutbid || givesWayToEarlierRelease(in: view),
+            let term = durable?.latestTerm
+        {
             stage = .waiting
             suspension = nil
             poll.cancel()
@@ -275,6 +284,7 @@ struct CatalogueEntry: Codable, Sendable {
             // From here on, the verdict in the directories tells which snapshots are wrong.
             audit.stopped = [:]
             audit.disputed = durable?.disputed
+            for node in hosts.keys { hosts[node]?.hasOffered = true }
             activate(best.isEmpty ? assigned(in: view, loads) : best, in: view)
             for node in former.subtracting(replicas) { hosts[node]?.status = .restoring }
             level = max(level, durable?.vote.level ?? level)
@@ -294,6 +304,14 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// True if a host has promised a later term than that of the durable group.
     private var isOutbid: Bool { durable.map { $0.latestTerm > $0.vote.term } ?? false }
+
+    /// Returns true if a suspended group should recover again, because the hosts that cannot read its state may have all acknowledged updates.
+    private func givesWayToEarlierRelease(in view: ClusterView) -> Bool {
+        guard durable?.stage == .catchingUp else { return false }
+        let earlier = view.members.filter { hosts[$0.incarnation].map(canReadState) == false }
+        return earlier.contains { hosts[$0.incarnation]?.hasOffered == false }
+            && holders(among: earlier, in: view) != nil
+    }
 
     private func mayRecover(in view: ClusterView) -> Bool {
         guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
@@ -362,7 +380,7 @@ struct CatalogueEntry: Codable, Sendable {
         if keepsState, inheritance.origin == nil { inheritance.origin = history }
         for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()
-        raiseLevel()
+        level = nextLevel(in: view)
         chooseCanary(in: view)
     }
 
@@ -386,7 +404,13 @@ struct CatalogueEntry: Codable, Sendable {
         return Canary(place: place, announces: !sharesMemory || hosts[replicas[place].incarnation]?.runsInline != true)
     }
 
-    private mutating func raiseLevel() { level = max(level, hosts.values.map(\.schema.level).min() ?? level) }
+    /// Returns the level that all hosts support. A durable group keeps its level while it needs absent members, whose release may be earlier.
+    private func nextLevel(in view: ClusterView) -> Int {
+        guard let supported = hosts.values.map(\.schema.level).min(), supported > level else { return level }
+        let needsAbsentMembers =
+            durable?.vote.sets.isEmpty == false && holders(among: ableReplicas(in: view), in: view) == nil
+        return needsAbsentMembers ? level : supported
+    }
 
     private mutating func placeReplicas(in view: ClusterView, _ loads: ReplicaLoads) {
         let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view, loads)
@@ -399,7 +423,7 @@ struct CatalogueEntry: Codable, Sendable {
                 hosts[node]?.status = keepsState ? .restoring : .whole
             }
         }
-        raiseLevel()
+        level = nextLevel(in: view)
         chooseCanary(in: view)
         suspend(unlessEnoughIn: view)
         guard plan.isCustom else { return }
@@ -485,9 +509,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Returns false for a spare that could not read the state, because only members of later releases have the state.
     ///
-    /// Such a spare gets no replica during an upgrade. A placement on every member, or by the user's function, has no such choice.
+    /// Such a spare gets no replica during an upgrade. A group that serves on every member, or by the user's function, has no such choice.
     func canReadState(_ host: Host) -> Bool {
-        guard host.status == .spare, plan.replicaCount != nil else { return true }
+        guard host.status == .spare, plan.replicaCount != nil || durable?.stage == .catchingUp else { return true }
         let sources = hosts.values.lazy.filter { $0.status == .whole }
         return sources.isEmpty || sources.contains { $0.schema.level <= host.schema.level }
     }
@@ -496,7 +520,7 @@ struct CatalogueEntry: Codable, Sendable {
     var suspensionByLevel: String? {
         guard durable?.stage == .catchingUp, !hosts.values.allSatisfy(canReadState) else { return nil }
         return
-            "only members of a later release have its state, which the other members cannot read; upgrade those members"
+            "only members of a later release have its state, which the other members cannot read; start the absent members, or upgrade the others"
     }
 
     /// True if a view has to begin for the group to have other replicas.
@@ -510,6 +534,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if an active group needs a view for another reason than its placement or its holders.
     private func needsViewForRepair(in view: ClusterView) -> Bool {
         if isOutbid || rings?.wantsView == true || refused?.view == view.number { return true }
+        if nextLevel(in: view) > level || givesWayToEarlierRelease(in: view) { return true }
         return audit.finding != nil || needsStoppedReplicas
     }
 
@@ -608,7 +633,8 @@ struct CatalogueEntry: Codable, Sendable {
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }
         if heirs.isEmpty { return true }
+        // A build that computes differently may not be refilled as long as this member outvotes it.
         return !wantsView(in: view) && heirs.contains { $0?.status == .whole }
-            && !heirs.contains { $0?.status == .restoring }
+            && !heirs.contains { $0?.status == .restoring && $0?.isOutvoted == false }
     }
 }

@@ -17,6 +17,8 @@ struct DataDirectory: Codable, Sendable {
     let lastSet: HolderSet?
     /// The end of the log; nil if the member's build must not load that log.
     var loadableEnd: LogPosition?
+    /// See ``GroupLog/raisesLevel``.
+    var raisesLevel = false
     /// True if another release has hosted the group in this directory, and no verdict has followed that upgrade.
     var wasUpgraded = false
 }
@@ -33,8 +35,10 @@ package struct LogOffer: Codable, Sendable {
     var betterBackups: [String]?
     /// See ``StoredGroup/snapshotVerdict``.
     var snapshotVerdict: VerdictID?
-    /// The level of the member's release, if its comparison with another build was pending; otherwise nil.
-    var levelIfPending: Int?
+    /// The level of the member's release.
+    var level = 1
+    /// True if the replica's comparison with another build was pending.
+    var isPending = false
     /// The time at which the member sent the offer.
     var time: Timestamp?
 }
@@ -51,7 +55,7 @@ extension DataDirectory {
             expected: rules.contains(.directories) ? configuration.expecting : 1,
             shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
             lastSet: vote.sets.last,
-            loadableEnd: log.mayLoad(history) ? history.end : nil,
+            loadableEnd: log.mayLoad(history) ? history.end : nil, raisesLevel: log.raisesLevel,
             wasUpgraded: log.isNewRelease || history.stored.wasUpgraded)
     }
 }
@@ -288,9 +292,14 @@ package struct DurableEntry: Codable, Sendable {
             let holders = hasHolder ? [] : Set(offers.values.flatMap { $0.betterBackups ?? [] }).sorted()
             return holders.isEmpty ? Self.describe(lacking: majorityOfDirectories - directoryCount) : holders
         }
+        return Self.awaitedLogs(of: offered.sets, beside: offers)
+    }
+
+    /// Returns the voters of some holder sets whose logs a recovery needs beside some offers.
+    private static func awaitedLogs(of sets: [HolderSet], beside offers: [UInt64: LogOffer]) -> [String] {
         let present = Set(offers.keys)
         let intact = Set(offers.filter { !$1.isDamaged }.keys)
-        let awaited = offered.sets.flatMap { set in
+        let awaited = sets.flatMap { set in
             // Damage to the last batch of a log looks like a torn write. So one log is trusted only if no other can come, or
             // if the set is thin: then a later batch has marked each entry that has run.
             let needed = set.isThin || set.holders.count(among: present) == set.holders.count ? 1 : 2
@@ -303,21 +312,40 @@ package struct DurableEntry: Codable, Sendable {
         return Set(awaited.map { present.contains($0) ? "\($1) (damaged)" : $1 }).sorted()
     }
 
-    /// Returns true if the group runs, or if a host can load a log that reaches a position.
-    package func hasState(upTo end: LogPosition) -> Bool {
-        stage != .recovering || hosts.values.contains { $0.directory.loadableEnd.map { $0 >= end } == true }
+    /// Returns true if a member that cannot load its log gets the state from others: the group runs, the hosts can recover it without that
+    /// member, or a host can load a log that reaches as far.
+    ///
+    /// - Parameter mayRaiseLevel: False if the member must still be able to go back to the previous release.
+    package func hasState(upTo end: LogPosition, mayRaiseLevel: Bool) -> Bool {
+        guard stage == .recovering, choice(sparingAllBut: offers) == nil else { return true }
+        return hosts.values.map(\.directory).contains { directory in
+            directory.loadableEnd.map { $0 >= end } == true && (mayRaiseLevel || !directory.raisesLevel)
+        }
     }
 
     /// The reason why no member can load the longest log of a recovery, as readable text; nil if one can.
     var loadProblem: String? { stage == .recovering ? logChoice.problem : nil }
 
-    /// Chooses among the offers. An uncompared log that no holder set names has no entry that the group needs, even if it is the longest.
+    /// Chooses among the offers. A log that not every host could use counts as absent, if the recovery can do without it.
     private var logChoice: LogChoice {
+        let loadable = offers.filter { $1.obstacle != .otherRelease && $1.obstacle != .uncompared }
+        let lowestLevel = offers.values.map(\.level).min()
+        let readable = loadable.filter { $1.level == lowestLevel }
+        if let choice = choice(sparingAllBut: readable) ?? choice(sparingAllBut: loadable) { return choice }
+        // An uncompared log that no holder set names has no entry that the group needs, even if it is the longest.
         let sets = offeredVote.sets
         let needed = offers.filter { directory, offer in
             offer.obstacle != .uncompared || sets.contains { $0.holders[directory] != nil }
         }
         return LogChoice(among: needed.isEmpty ? offers : needed)
+    }
+
+    /// Returns the choice among some offers; nil unless they would recover the group without any other directory.
+    private func choice(sparingAllBut offers: [UInt64: LogOffer]) -> LogChoice? {
+        let sets = offeredVote.sets
+        guard !sets.isEmpty, Self.awaitedLogs(of: sets, beside: offers).isEmpty else { return nil }
+        let choice = LogChoice(among: offers)
+        return choice.loadable.isEmpty ? nil : choice
     }
 
     private static func describe(lacking count: Int) -> [String] {

@@ -37,7 +37,7 @@ struct LogChoice {
     /// Of the directories whose comparison was pending, one at most counts. It is of the lowest level, so that all members can read its state.
     static func sources(among directories: Set<UInt64>, of offers: [UInt64: LogOffer]) -> Set<UInt64> {
         let pending = directories.compactMap { directory in
-            offers[directory]?.levelIfPending.map { (level: $0, directory: directory) }
+            offers[directory].flatMap { $0.isPending ? (level: $0.level, directory: directory) : nil }
         }
         guard pending.count == directories.count, let first = pending.min(by: <) else {
             return directories.subtracting(pending.map(\.directory))

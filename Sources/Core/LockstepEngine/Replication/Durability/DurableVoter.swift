@@ -93,7 +93,7 @@ final class DurableVoter {
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
                         skips: history.skips, obstacle: log.obstacle(in: history), betterBackups: stored.betterBackups,
                         snapshotVerdict: stored.snapshotVerdict,
-                        levelIfPending: stored.comparison == .pending ? log.schema.level : nil, time: clock?.present),
+                        level: log.schema.level, isPending: stored.comparison == .pending, time: clock?.present),
                     term: vote.term))
         }
     }

@@ -2,6 +2,14 @@
 ///
 /// `docs/internals/state-transfer.md` describes the chunk format.
 struct StateChunkWriter: ~Copyable {
+    enum Purpose {
+        case transfer
+        /// The state replaces a part of a log, so it must be certain that the state can be decoded.
+        case snapshot
+        /// The bytes are only counted, so that long sets and maps need not be sorted. The chunks cannot be read.
+        case counting
+    }
+
     private let outgoing: OutgoingState
     /// The approximate size of the whole state, in bytes. A value in one piece counts as soon as its size is known.
     private var weight: Int
@@ -10,17 +18,18 @@ struct StateChunkWriter: ~Copyable {
     /// The approximate fraction of the state that has been sent. It never falls.
     private var sent = 0.0
     private var number: UInt64 = 0
-    fileprivate let deferred = DeferredCollections()
-    /// False if the bytes are only counted, so that long sets and maps need not be sorted.
-    fileprivate var sortsKeys = true
+    fileprivate let deferred: DeferredCollections
+    fileprivate let sortsKeys: Bool
     /// True if the present chunk continues the last unit of the chunk before it.
     private var continuesUnit = false
     /// The writer of the current chunk, used directly where nothing can fail.
     private(set) var writer: WireWriter
 
     /// Creates the writer of a state of about `weight` bytes.
-    init(to outgoing: OutgoingState, weight: Int) throws {
+    init(to outgoing: OutgoingState, weight: Int, for purpose: Purpose = .transfer) throws {
         self.outgoing = outgoing
+        deferred = DeferredCollections(checksDecoding: purpose == .snapshot)
+        sortsKeys = purpose != .counting
         self.weight = max(weight, 1)
         try outgoing.waitForRoom(for: 0)
         writer = Self.makeWriter(outgoing.slot(0))
@@ -149,13 +158,13 @@ extension CapturedState {
     /// Gives the state to another node, in chunks.
     ///
     /// - Parameter changes: The collections of which a delta has only the changes, by name.
-    /// - Parameter sortingKeys: False if only the size of the chunks matters. They cannot be read then.
     /// - Throws: ``LockstepError/Code/encodingFailed``, which names the property; ``StateInterruption``.
-    func write(to outgoing: OutgoingState, changes: [String: CollectionChanges] = [:], sortingKeys: Bool = true) throws
-    {
+    func write(
+        to outgoing: OutgoingState, changes: [String: CollectionChanges] = [:],
+        for purpose: StateChunkWriter.Purpose = .transfer
+    ) throws {
         let fields = try orderedFields()
-        var chunks = try StateChunkWriter(to: outgoing, weight: weight)
-        chunks.sortsKeys = sortingKeys
+        var chunks = try StateChunkWriter(to: outgoing, weight: weight, for: purpose)
         for field in fields {
             do {
                 try DeferredCollections.$current.withValue(chunks.deferred) {

@@ -172,7 +172,9 @@ package struct CapturedState: Sendable {
     }
 
     static func cannotEncode(_ field: Field, _ error: any Error) -> LockstepError {
-        LockstepError(.encodingFailed, "The property \"\(field.name)\" cannot be encoded: \(error)", cause: error)
+        LockstepError(
+            .encodingFailed, "The property \"\(field.name)\" cannot be encoded, or not be decoded again: \(error)",
+            cause: error)
     }
 
     /// Returns the fields in the order of their encoded names.

@@ -24,6 +24,8 @@ package final class GroupLog: Sendable {
     let build: UInt64
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool
+    /// True if this release is of a higher level than the group had in this directory.
+    let raisesLevel: Bool
     /// A snapshot that this release cannot read, after a rollback. The state must then come from another member.
     private let snapshotOfLaterLevel: Snapshot?
     package let crashNote: CrashNote?
@@ -73,6 +75,7 @@ package final class GroupLog: Sendable {
         try stored.checkSchema(of: group, in: node.store.disk.path)
         self.build = build
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
+        raisesLevel = stored.schema != nil && schema.level > stored.vote.level
         let former = isNewRelease ? stored.schema : nil
         formerSchema = former
         var release = former.map { ReleaseCheck(CallCheck(schema, after: [$0]), of: group, against: stored) }
@@ -202,6 +205,9 @@ package final class GroupLog: Sendable {
             $0.end.version > $0.snapshotVersion && $0.stored.build == previous && manifest.holds($0)
         }
     }
+
+    /// True if the node hosts a group whose level this release raises. The previous release may then be unable to start.
+    package var isPastRollback: Bool { node.hostedGroups.contains(where: \.raisesLevel) }
 
     /// Lets the replica write a snapshot of at least a version.
     func requestSnapshot(ofVersion version: UInt64) {

@@ -117,13 +117,13 @@ package struct LoggedState: Sendable {
     /// Returns the size of a whole snapshot of a captured state, without its database files. It takes as long as the encoding.
     func countBytes() throws -> Int {
         let bytes = Atomic(0)
-        try encode([:], sortingKeys: false) { bytes.add($0.size, ordering: .relaxed) }
+        try encode([:], for: .counting) { bytes.add($0.size, ordering: .relaxed) }
         return bytes.load(ordering: .relaxed)
     }
 
     /// Passes the chunks of a captured state to `body`, up to its first error.
     private func encode(
-        _ changes: [String: CollectionChanges], sortingKeys: Bool = true,
+        _ changes: [String: CollectionChanges], for purpose: StateChunkWriter.Purpose = .snapshot,
         _ body: @escaping @Sendable (StateChunk) throws -> Void
     )
         throws
@@ -133,7 +133,7 @@ package struct LoggedState: Sendable {
             do { try body(chunk) } catch { throw StateInterruption.cannotBeStored(error) }
         }
         do {
-            try captured.write(to: outgoing, changes: changes, sortingKeys: sortingKeys)
+            try captured.write(to: outgoing, changes: changes, for: purpose)
         } catch StateInterruption.cannotBeStored(let error) {
             throw error
         }
