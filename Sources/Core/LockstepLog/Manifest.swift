@@ -1,7 +1,7 @@
 /// The table of contents of a data directory. Only the batches after ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files, and of the state and the logs of Lockstep's own actors. No other format is opened.
-    package static let format: UInt64 = 8
+    package static let format: UInt64 = 9
 
     package var owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.

@@ -13,6 +13,8 @@ private enum FirstLimit {
             publish(balance)
         }
 
+        distributed func limit() -> Int { 50 }
+
         @Query distributed func rest() -> Int { balance }
     }
 }
@@ -26,6 +28,8 @@ private enum SecondLimit {
             if amount <= 90 { balance -= amount }
             publish(balance)
         }
+
+        distributed func limit() -> Int { 90 }
 
         @Query distributed func rest() -> Int { balance }
     }
@@ -149,6 +153,27 @@ struct SideBySideTests {
             try await old.sell()
             try await waitUntil { try await unlessRefilled { try await new.remind() } != nil }
             #expect(try await new.group.status().timers == 0)
+        }
+    }
+
+    @Test("The first calls of an upgraded member are compared too", arguments: [false, true])
+    func firstCalls(isDurable: Bool) async throws {
+        try await withTestCluster(of: 3, durable: isDurable) { cluster in
+            var options = cluster.usualOptions
+            options.repairPause = .milliseconds(20)
+            options.build = 1
+            for name in cluster.names {
+                _ = try await cluster[name].host("till", options: options) { FirstLimit.Till(actorSystem: $0) }
+            }
+            try await cluster.waitUntilReady()
+            options.build = 2
+            for _ in 0..<5 {
+                let new = try await cluster.restart("a").host("till", options: options) {
+                    SecondLimit.Till(actorSystem: $0)
+                }
+                #expect([nil, 50].contains(try await unlessRefilled { try await new.limit() }))
+                try await cluster.waitUntilReady()
+            }
         }
     }
 

@@ -303,11 +303,15 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
 
-    /// The sum of the hashes of the updates' results and errors; nil unless the replicas run different builds.
+    /// The sum of the hashes of the updates' results, errors, changes and requests; nil unless the replicas run different builds.
+    ///
+    /// The sum is part of a snapshot. So the first comparison of a replica also covers the updates that it has run since its transfer.
     @usableFromInline
-    var resultsHash: UInt64? {
-        get { running.value.resultsHash }
-        set { running.value.resultsHash = newValue }
+    var resultsHash: UInt64? { running.value.resultsHash }
+
+    /// Begins, continues or ends ``resultsHash`` at the beginning of a view.
+    func enterView(mixingBuilds: Bool) {
+        running.value.resultsHash = mixingBuilds ? resultsHash ?? 0 : nil
     }
 
     /// Adds the result or a published change of an update to ``resultsHash``.
@@ -600,6 +604,7 @@ public final class LockstepSystem: DistributedActorSystem {
     // MARK: - State of the replica beside the actor's own
 
     private static let lastChangesName = "lockstep.changes"
+    private static let resultsName = "lockstep.comparedResults"
 
     func hashState(into hasher: inout StateHasher) { running.value.effects.hash(into: &hasher) }
 
@@ -607,6 +612,7 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.context.write(to: &writer)
         running.value.effects.write(to: &writer)
         writer.write(running.value.lastChanges, named: Self.lastChangesName)
+        if let resultsHash { writer.write(resultsHash, named: Self.resultsName) }
     }
 
     func readState(from reader: StateReader) throws {
@@ -620,6 +626,7 @@ public final class LockstepSystem: DistributedActorSystem {
             }
         }
         running.value.lastChanges = try reader.read(Self.lastChangesName, or: ChangeFeed.LastChanges())
+        running.value.resultsHash = try reader.read(Self.resultsName, or: UInt64?.none)
         running.value.context = context
         planTimers()
     }

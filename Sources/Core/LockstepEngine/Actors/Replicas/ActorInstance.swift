@@ -63,7 +63,6 @@ final class ActorInstance<Actor: ReplicatedActor> {
     /// Replaces the actor by another instance.
     func use(_ other: Actor) {
         releaseState()
-        other.actorSystem.resultsHash = system.resultsHash
         actor = other
         system = other.actorSystem
     }

@@ -30,6 +30,7 @@ extension ActorReplica {
 
     func begin(_ view: ClusterView, _ part: GroupPart) {
         if let history = part.history { system.enter(history) }
+        system.enterView(mixingBuilds: part.mixesBuilds)
         enter(view, part.members, at: part.level)
         if let change = part.change { note(change) }
     }

@@ -12,10 +12,8 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
     private(set) var shownVersion: UInt64?
     private var comparison: BuildComparison?
     /// The state at the beginning of the open round.
-    private var compared: (version: UInt64, results: UInt64, state: CapturedState)?
+    private var compared: (version: UInt64, state: CapturedState)?
     private var isTrusted = true
-    /// True if the sum of the results counts from the same update as that of the other replicas.
-    private var hasCommonResults = false
     /// False from the arrival of a state until the replica has caught up. The rounds of that time are over, or do not wait for it.
     private var takesPart = true
     /// True while a request of this replica is on its way.
@@ -54,11 +52,7 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
         doubts.isExamining.store(false, ordering: .relaxed)
         guard let plan else { return end() }
         if plan.isWhole { takesPart = true }
-        if !exchange(&isActive, with: true) {
-            system.resultsHash = 0
-            hasCommonResults = isTrusted
-            limit(to: isTrusted ? system.version : 0)
-        }
+        if !exchange(&isActive, with: true) { limit(to: isTrusted ? system.version : 0) }
         if !isTrusted { queue.hidden.hide(version: system.version) }
         if queue.hidden.isHiding { request() }
     }
@@ -67,7 +61,6 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
         isActive = false
         isTrusted = true
         takesPart = true
-        system.resultsHash = nil
         limit(to: nil)
         firstAgreement.take()?.succeed(())
     }
@@ -136,7 +129,6 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
 
     /// Reports the hashes of the present state. A large state is hashed on another thread.
     private func report(in round: UInt64, of plan: BuildComparison.Plan, on actor: isolated Actor) {
-        guard let results = system.resultsHash else { preconditionFailure("a comparison must hash the results") }
         guard queue.sends ? comparison?.reporters.contains(plan.place) == true : takesPart else {
             return comparison?.skipRound() ?? ()
         }
@@ -147,9 +139,9 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
                 "calls are slow while the builds differ, because each comparison hashes a large standard collection",
                 metadata: ["fix": "\(fixes.joined(separator: "; "))"])
         }
-        compared = (system.version, results, state)
-        let blank = BuildComparison.Report(
-            properties: [:], results: hasCommonResults ? results : nil, isTrusted: isTrusted)
+        guard let results = system.resultsHash else { preconditionFailure("a comparison must hash the results") }
+        compared = (system.version, state)
+        let blank = BuildComparison.Report(properties: [:], results: results, isTrusted: isTrusted)
         let makeReport: @Sendable (StateHasher) -> BuildComparison.Report = { [doubts] hasher in
             let incomparable = doubts.incomparable.withLock { $0 }.union(plan.incomparable)
             var report = blank
@@ -171,14 +163,11 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
 
     private func note(_ report: BuildComparison.Report, of place: Int, in round: UInt64) {
         guard let verdict = comparison?.note(report, of: place, in: round) else { return }
-        guard let compared = compared.take(), let results = system.resultsHash, let plan = comparison?.plan else {
+        guard let compared = compared.take(), let plan = comparison?.plan else {
             preconditionFailure("a replica must have reported in a round that it ends")
         }
         switch verdict {
-        case .agreed(let common):
-            if !exchange(&hasCommonResults, with: true) {
-                system.resultsHash = results &- compared.results &+ (common ?? 0)
-            }
+        case .agreed:
             isTrusted = true
             limit(to: compared.version)
             firstAgreement.take()?.succeed(())
@@ -199,7 +188,7 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
     ) {
         guard !doubts.isExamining.exchange(true, ordering: .relaxed) else { return }
         let nameHashes = own.differingProperties(from: kept)
-        let results = own.differsInResults(from: kept) ? [GroupStatus.Divergence.results] : []
+        let results = own.results != kept.results ? [GroupStatus.Divergence.results] : []
         BlockingThread.run(named: "lockstep-hash") { [doubts, queue, logger] in
             var hasher = StateHasher(keepingFields: true)
             state.hash(into: &hasher)

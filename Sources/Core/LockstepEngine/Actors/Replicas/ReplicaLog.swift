@@ -110,6 +110,7 @@ final class ReplicaLog<Actor: ReplicatedActor>: LogRunner {
         let isNewTerm = view.term != loggedView?.term
         loggedView = view
         if let history = view.history { system.enter(history) }
+        system.enterView(mixingBuilds: view.mixesBuilds)
         replica.enter(view.view(of: system.incarnation), view.replicas, at: view.level, continuing: !isNewTerm)
     }
 

@@ -24,8 +24,8 @@ struct BuildComparison {
     struct Report: Codable, Sendable {
         /// The hash of each property, by the hash of its name.
         var properties: [UInt64: UInt64]
-        /// The sum of the hashes of all results; nil until the replica has agreed with others on a point to count from.
-        var results: UInt64?
+        /// The sum of the hashes of all results since the builds have differed.
+        var results: UInt64
         /// False if the replica has run updates on a loaded or transferred state, and has not agreed with the others since.
         var isTrusted: Bool
 
@@ -34,12 +34,8 @@ struct BuildComparison {
             Set(properties.keys.filter { other.properties[$0] != nil && other.properties[$0] != properties[$0] })
         }
 
-        func differsInResults(from other: Report) -> Bool {
-            results != nil && other.results != nil && results != other.results
-        }
-
         func agrees(with other: Report) -> Bool {
-            differingProperties(from: other).isEmpty && !differsInResults(from: other)
+            differingProperties(from: other).isEmpty && results == other.results
         }
     }
 
@@ -51,8 +47,8 @@ struct BuildComparison {
 
     /// The result of a round.
     enum Verdict {
-        /// This replica may show its updates. `results` is the sum that the trusted replicas have reported, if any has.
-        case agreed(results: UInt64?)
+        /// This replica may show its updates.
+        case agreed
         /// This replica is kept, but must wait until the trusted replicas that differ from it have been stopped.
         case waits
         /// This replica differs from the replica that is kept, as do the other replicas in `losers`.
@@ -104,7 +100,7 @@ struct BuildComparison {
             let incarnations = (losers + [plan.place]).map { plan.members[$0].incarnation }
             return .lost(to: plan.members[kept.key], own: own, kept: kept.value, losers: Set(incarnations))
         }
-        return losers.isEmpty ? .agreed(results: voters.values.compactMap(\.results).min()) : .waits
+        return losers.isEmpty ? .agreed : .waits
     }
 }
 

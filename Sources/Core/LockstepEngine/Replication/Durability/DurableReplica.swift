@@ -479,7 +479,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         ordered = part.members.map { _ in 0 }
         open = LogRecord(after: open.end, term: part.term)
         let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
-        let logged = LoggedView(view, part.members, level: part.level, term: part.term, history: part.history)
+        let logged = LoggedView(
+            view, part.members, level: part.level, term: part.term, history: part.history, mixesBuilds: part.mixesBuilds
+        )
         let time = part.recoveryTime ?? view.change?.time
         WireWriter.bytes(ofPlain: logged).withUnsafeBytes {
             open.append(LogEntry(kind, sender: 0, time: time?.nanoseconds ?? 0, payload: $0))

@@ -8,6 +8,8 @@ package struct LoggedView: Sendable, Codable {
     /// The history of the entries that follow; nil if the history of the earlier entries goes on.
     let history: HistoryID?
     package let members: [Member]
+    /// True if the replicas run different builds.
+    let mixesBuilds: Bool
     /// The incarnations that have left or died. Any other that is gone counts as silent.
     let left: [UInt64]
     let failed: [UInt64]
@@ -36,7 +38,11 @@ package struct LoggedView: Sendable, Codable {
         }
     }
 
-    init(_ view: ClusterView, _ replicas: [ClusterView.Member], level: Int, term: UInt64, history: HistoryID?) {
+    init(
+        _ view: ClusterView, _ replicas: [ClusterView.Member], level: Int, term: UInt64, history: HistoryID?,
+        mixesBuilds: Bool
+    ) {
+        self.mixesBuilds = mixesBuilds
         self.term = term
         number = view.number
         self.level = level
