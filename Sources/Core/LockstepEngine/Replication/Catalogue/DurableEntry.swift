@@ -342,10 +342,10 @@ package struct DurableEntry: Codable, Sendable {
 
     /// Returns the choice among some offers; nil unless they would recover the group without any other directory.
     private func choice(sparingAllBut offers: [UInt64: LogOffer]) -> LogChoice? {
-        let sets = offeredVote.sets
-        guard !sets.isEmpty, Self.awaitedLogs(of: sets, beside: offers).isEmpty else { return nil }
+        let vote = offeredVote
+        guard !vote.sets.isEmpty, Self.awaitedLogs(of: vote.sets, beside: offers).isEmpty else { return nil }
         let choice = LogChoice(among: offers)
-        return choice.loadable.isEmpty ? nil : choice
+        return Self.directories(keptBy: vote.verdict, among: choice.loadable).isEmpty ? nil : choice
     }
 
     private static func describe(lacking count: Int) -> [String] {
@@ -375,13 +375,16 @@ package struct DurableEntry: Codable, Sendable {
     }
 
     /// Returns the directories with the longest log that may load their own snapshots after replicas have differed.
-    private mutating func chooseByVerdict(among longest: [UInt64: LogOffer]) -> Set<UInt64> {
-        guard let verdict = vote.verdict, !verdict.kept.isEmpty else { return Set(longest.keys) }
+    private static func directories(keptBy verdict: AuditVerdict?, among longest: [UInt64: LogOffer]) -> Set<UInt64> {
+        guard let verdict, !verdict.kept.isEmpty else { return Set(longest.keys) }
         let marked = longest.filter { $1.snapshotVerdict == verdict.id }
-        if !marked.isEmpty { return Set(marked.keys) }
-        let kept = verdict.kept.intersection(longest.keys)
-        if !kept.isEmpty { return kept }
-        // Only a replica that may be wrong has all entries, so an operator has to choose.
+        return marked.isEmpty ? verdict.kept.intersection(longest.keys) : Set(marked.keys)
+    }
+
+    /// Returns the directories that load their own snapshots. If each of them may be wrong, an operator has to choose.
+    private mutating func chooseByVerdict(among longest: [UInt64: LogOffer]) -> Set<UInt64> {
+        let kept = Self.directories(keptBy: vote.verdict, among: longest)
+        guard kept.isEmpty, let verdict = vote.verdict, !verdict.kept.isEmpty else { return kept }
         vote.verdict = AuditVerdict(id: .init(term: vote.term, view: 0), properties: verdict.properties, kept: [])
         return Set(longest.keys)
     }
