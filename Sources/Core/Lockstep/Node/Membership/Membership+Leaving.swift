@@ -100,7 +100,8 @@ extension Membership {
         rendezvous.seeds?.tell(error.isFinal ? .stop : .ended)
         exchange.close()
         handedOver.succeed(())
-        guard installed != nil else { return joined.fail(error) }
+        // A node that is excluded before its first view joins again too.
+        guard installed != nil else { return joined.fail(error.isFinal ? error : Rendezvous.TryAgain()) }
         logger.log(
             level: error.code == .excluded ? .warning : .info, "this node is out of the cluster",
             metadata: ["reason": "\(error.message)"])
