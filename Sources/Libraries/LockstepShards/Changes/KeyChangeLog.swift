@@ -24,6 +24,8 @@ struct KeyChangeLog {
         var sequence: UInt64 = 0
         /// The highest number of a change whose key was deleted and then forgotten, here or in a shard that had the key's slot.
         var forgotten: UInt64 = 0
+        /// The time at which the present epoch has begun, in nanoseconds. A new history or a repair may have lost earlier changes without a trace.
+        var epochStart: UInt64 = 0
         /// The position after which the search for deleted keys goes on.
         var swept: UInt64 = 0
         var bytes: Unhashed<Int> = Unhashed(0)
@@ -44,7 +46,14 @@ struct KeyChangeLog {
         last[KeyItem(owner: owner, number: 0)] ?? cursorOfNewKey(at: now)
     }
 
-    func cursorOfNewKey(at now: Timestamp) -> UInt64 { max(UInt64(clamping: now.nanoseconds), counters.forgotten) }
+    func cursorOfNewKey(at now: Timestamp) -> UInt64 {
+        max(UInt64(clamping: now.nanoseconds), counters.forgotten, counters.epochStart)
+    }
+
+    /// Returns true if a watcher at a cursor has missed no change that precedes a key's first known change. The cursor 0 is of no epoch.
+    func hasForgottenNothing(after cursor: UInt64) -> Bool {
+        cursor >= counters.forgotten && (cursor == 0 || cursor >= counters.epochStart)
+    }
 
     mutating func append(_ change: KeptChange) {
         kept[change.item] = change

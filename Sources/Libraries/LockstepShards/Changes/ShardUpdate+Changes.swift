@@ -83,15 +83,15 @@ extension ShardUpdate {
         var bytes = 0
         for (item, change) in log.kept[range].prefix(Self.changesPerAnswer) where item.number > answer.cursor {
             let isNext =
-                change.previous == 0 ? answer.cursor >= log.counters.forgotten : change.previous == answer.cursor
+                change.previous == 0 ? log.hasForgottenNothing(after: answer.cursor) : change.previous == answer.cursor
             guard isNext, !change.bytes.value.isEmpty, bytes < Self.changeBytesPerAnswer else { break }
             answer.changes.append(change)
             answer.cursor = item.number
             bytes += change.bytes.value.count
         }
         if answer.changes.isEmpty {
-            answer.hasLagged =
-                last == nil ? !(log.counters.forgotten...present).contains(answer.cursor) : answer.cursor != last
+            let isPossible = log.hasForgottenNothing(after: answer.cursor) && answer.cursor <= present
+            answer.hasLagged = last == nil ? !isPossible : answer.cursor != last
             answer.cursor = present
         }
         return answer

@@ -103,8 +103,7 @@ struct ShardUpdate {
 
     func receive(_ message: ShardMessage) throws {
         if case .begin(let layout, let time) = message.content, message.epoch > shard.state.epoch {
-            // A watcher from before a new history or a repair may have missed changes of which no trace is left.
-            shard.work.changes.noteForgotten(upTo: UInt64(clamping: time.nanoseconds))
+            shard.work.changes.counters.epochStart = UInt64(clamping: time.nanoseconds)
             return try begin(message.epoch, layout)
         }
         // The map's `begin` precedes its other messages, unless this shard comes from an older backup.
