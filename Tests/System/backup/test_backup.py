@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import time
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 
 from harness.faults import false_clock
 from harness.ports import LOOPBACK, free_ports, get_page
-from harness.processes import run, run_lockstep
+from harness.processes import end_together, run, run_lockstep
 from harness.programs import LOCKSTEP, ROOT
 from harness.store import Store
 from harness.waiting import repeating, until
@@ -233,7 +234,8 @@ def test_a_moment_before_an_upgrade_needs_its_release_or_an_option():
     with UpgradedStore() as store:
         store.connect(0)("SET", "release", 1)
         before = moment()
-        store.kill(*store.nodes)
+        # After a kill, the next release would refuse to run the last updates.
+        end_together(list(store.processes.values()), by=signal.SIGTERM)
         store.use_next_release()
         store.start_all()
         store.connect(0)("SET", "release", 2)
