@@ -66,13 +66,15 @@ struct ActorStateExpansion {
             let code = "Self.require(self.\(variable.field))"
             return variable.property.place?.reporting(code) ?? [code]
         }
+        let changes = variables.map {
+            "try self.hashes.note(self.\($0.field), at: \($0.property.index), since: previous.\($0.field), previous.hashes)"
+        }
         let conversions = [
             "\(access)static var needsCreation: Swift.Bool { \(actor.needsCreation) }",
             checks.inBraces(after: "private func checkTypes()"),
             copies.inBraces(after: "init(of actor: isolated \(actor.name))"),
             loads.inBraces(after: "func load(into actor: isolated \(actor.name))"),
-            variables.map { "try Self.checkDecoding(of: self.\($0.field), since: previous.\($0.field))" }
-                .inBraces(after: "\(access)func checkDecoding(since previous: Self) throws"),
+            changes.inBraces(after: "\(access)mutating func noteChanges(since previous: Self) throws"),
         ]
         let resets = variables.compactMap { variable in
             variable.since.map {
@@ -93,7 +95,8 @@ struct ActorStateExpansion {
             let former = variable.formerForm(at: levels[form])?.formerType
             return "private var \(variable.field)\(former.map { ": (\($0))?" } ?? variable.declaration)"
         }
-        let own = fields + ["\(access)init() {}"] + coding(ofForm: form)
+        let hashes = "\(access)var hashes = LockstepShards.VariableHashes()"
+        let own = fields + [hashes, "\(access)init() {}"] + coding(ofForm: form)
         guard form + 1 < levels.count else { return own }
         let former = members(ofForm: form + 1) + conversions(ofFormer: form + 1)
         return own + [former.inBraces(after: "\(access)struct Former: \(Self.conformances)")]
@@ -105,6 +108,7 @@ struct ActorStateExpansion {
             let former = variable.formerForm(at: levels[form])
             return (
                 key: former?.formerName ?? variable.property.storedName, name: variable.field,
+                index: variable.property.index,
                 isLater: former == nil && variable.since != nil,
                 value: former == nil ? "Swift.Optional.some(self.\(variable.field))" : "self.\(variable.field)",
                 type: former?.formerType.map { "(\($0))?.self" } ?? "Self.encodedType(of: Self().\(variable.field))"
@@ -112,10 +116,12 @@ struct ActorStateExpansion {
         }.sorted { $0.key.precedesAsFieldName($1.key) }
         // With its initial value, a later variable is left out. The encoding then equals that of the release without the variable.
         let later = fields.filter(\.isLater).map {
-            "let \($0.name) = Self.unlessInitial(self.\($0.name), Self().\($0.name))"
+            "let \($0.name) = self.unlessInitial(self.\($0.name), at: \($0.index), Self().\($0.name))"
         }
         let counts = fields.map { "count += LockstepEncoding.WireFields.count(\($0.isLater ? $0.name : $0.value))" }
-        let writes = fields.map { "    try writer.writeField(\($0.key.quoted), \($0.isLater ? $0.name : $0.value))" }
+        let writes = fields.map {
+            "    try self.hashes.write(\($0.isLater ? $0.name : $0.value), at: \($0.index), named: \($0.key.quoted), to: &writer)"
+        }
         let writing =
             later + ["\(fields.isEmpty ? "let" : "var") count = 0"] + counts + [
                 "try writer.writeFields(count) { writer in"

@@ -9,8 +9,11 @@ public protocol ActorState: WireCodable, WireDescribed, Sendable {
     /// True if the actor has a method that is marked ``Creates()``.
     static var needsCreation: Bool { get }
 
-    /// Throws if a variable that differs from a previous state cannot be encoded and decoded again.
-    func checkDecoding(since previous: Self) throws
+    /// The hashes of the long variables.
+    var hashes: VariableHashes { get }
+
+    /// Brings ``hashes`` up to date. Throws if a value that differs from a previous state cannot be encoded and decoded again.
+    mutating func noteChanges(since previous: Self) throws
 
     /// Gives each variable its initial value whose `@Since` is above the group's level.
     mutating func resetLaterVariables(in system: LockstepSystem)
@@ -21,17 +24,17 @@ extension ActorState {
     public static var needsCreation: Bool { false }
 
     /// Does nothing, for the state of an earlier release.
-    public func checkDecoding(since previous: Self) throws {}
+    public mutating func noteChanges(since previous: Self) throws {}
 
     /// Does nothing, for a state without such variables.
     @inlinable public mutating func resetLaterVariables(in system: LockstepSystem) {}
 
-    /// Returns a variable's value; nil if it has the encoding of the initial value.
-    public static func unlessInitial<Value>(_ value: Value, _ initial: Value) -> Value? {
+    /// Returns a variable's value; nil if it has the hash of the initial value.
+    public func unlessInitial<Value>(_ value: Value, at variable: Int, _ initial: Value) -> Value? {
         if StoredBits.areEqual(value, initial) { return nil }
         // The compiler has reported a type that is not `Codable`.
-        guard let one = value as? any Encodable, let other = initial as? any Encodable else { return value }
-        return StateHasher.digest { try $0.write(one) } == StateHasher.digest { try $0.write(other) } ? nil : value
+        guard let one = value as? any Codable, let other = initial as? any Codable else { return value }
+        return hashes.hash(of: one, at: variable) == VariableHashes().hash(of: other, at: variable) ? nil : value
     }
 
     /// Always throws, because only Lockstep's own encoding stores an actor.
@@ -46,32 +49,6 @@ extension ActorState {
     /// Refuses any other variable.
     @available(*, unavailable, message: "a variable of an actor by key must be 'Codable & Sendable'")
     public static func require<Value>(_ variable: Value) {}
-
-    /// Does nothing, because Lockstep's own code decodes the variable.
-    @inlinable public static func checkDecoding<Value: Codable & WireCodable>(of value: Value, since previous: Value)
-        throws
-    {}
-
-    /// Does nothing, because Lockstep's own code decodes the elements.
-    @inlinable public static func checkDecoding<Value: Codable & WireCodable>(
-        of values: [Value], since previous: [Value]
-    ) throws {}
-
-    /// Throws if a changed element of an array cannot be decoded.
-    public static func checkDecoding<Value: Codable>(of values: [Value], since previous: [Value]) throws {
-        for (index, value) in values.enumerated()
-        where index >= previous.count || !StoredBits.areEqual(value, previous[index]) {
-            _ = try WireReader.value(in: WireWriter.bytes(of: value)) as Value
-        }
-    }
-
-    /// Throws if a changed variable cannot be decoded.
-    public static func checkDecoding<Value: Codable>(of value: Value, since previous: Value) throws {
-        if !StoredBits.areEqual(value, previous) { _ = try WireReader.value(in: WireWriter.bytes(of: value)) as Value }
-    }
-
-    /// Does nothing, for a variable that cannot be stored.
-    public static func checkDecoding<Value>(of value: Value, since previous: Value) throws {}
 
     /// Returns the type of a field in the encoding.
     @inlinable public static func encodedType<Value>(of field: Value) -> Value?.Type { Value?.self }

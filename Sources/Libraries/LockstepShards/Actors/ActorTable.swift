@@ -159,7 +159,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     func store(_ activation: Activation, from instance: isolated Actor) throws(LockstepError) {
         var state = instance.lockstepState
         state.resetLaterVariables(in: instance.actorSystem)
-        do { try state.checkDecoding(since: activation.previous) } catch { throw Self.undecodable(error) }
+        do { try state.noteChanges(since: activation.previous) } catch { throw Self.undecodable(error) }
         // A state that cannot be encoded is not the initial state.
         let isBlank = activation.isNew && (try? WireWriter.bytes(of: state)) == initial?.bytes
         states.entries[activation.key, digest: activation.digest] = isBlank ? nil : state

@@ -1,8 +1,26 @@
+import Glibc
+
 /// Compares the memory of two values that need not be `Equatable`. This type holds that unsafe access.
 enum StoredBits {
     /// Returns true only if a value is an unchanged copy of another value. While both exist, a change of a collection or a string
     /// inside the copy gives that part new storage. Equal values may still have different bits.
     static func areEqual<Value>(_ one: Value, _ other: Value) -> Bool {
-        withUnsafeBytes(of: one) { one in withUnsafeBytes(of: other) { one.elementsEqual($0) } }
+        let size = MemoryLayout<Value>.size
+        let haveEqualBytes = withUnsafePointer(to: one) { one in
+            withUnsafePointer(to: other) { memcmp(one, $0, size) == 0 }
+        }
+        return haveEqualBytes || areEqualWithoutPadding(one, other)
+    }
+
+    /// Compares copies in zeroed memory. A copy need not write the padding between its fields, so the padding of two copies may differ.
+    private static func areEqualWithoutPadding<Value>(_ one: Value, _ other: Value) -> Bool {
+        withUnsafeTemporaryAllocation(of: Value.self, capacity: 2) { copies in
+            guard let first = copies.baseAddress else { preconditionFailure("a buffer for two values has an address") }
+            memset(first, 0, 2 * MemoryLayout<Value>.stride)
+            first.initialize(to: one)
+            (first + 1).initialize(to: other)
+            defer { first.deinitialize(count: 2) }
+            return memcmp(first, first + 1, MemoryLayout<Value>.size) == 0
+        }
     }
 }

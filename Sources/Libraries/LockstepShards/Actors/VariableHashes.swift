@@ -1,0 +1,159 @@
+/// The hashes of an actor's long variables, so that an update encodes only the variables and the elements that it has changed.
+///
+/// The hash of a state consists of the hashes of its variables. It does not depend on which of them are kept, so a replica that has
+/// decoded a state agrees with a replica that has run the state's updates.
+@_documentation(visibility: internal)
+public struct VariableHashes: Sendable {
+    /// The size of an encoding, in bytes, up to which hashing a standard value again costs less than keeping its hash.
+    private static let shortBytesMax = 256
+
+    @usableFromInline
+    struct Kept: Sendable {
+        let variable: Int
+        var hash: UInt64
+        /// The hash of each element, in the order of iteration; empty unless the elements need a ``DecodingCheck``.
+        var ofElements: [UInt64] = []
+        /// The size of the encodings that were hashed, in bytes.
+        var hashedBytes = 0
+    }
+
+    @usableFromInline var kept: [Kept] = []
+
+    /// Keeps no hash.
+    @inlinable public init() {}
+
+    private subscript(variable: Int) -> Kept? { kept.first { $0.variable == variable } }
+
+    // MARK: - Writing
+
+    /// Appends a variable as a field, unless it is nil. For a hash, it appends the variable's hash.
+    @inlinable
+    public func write<Value: Codable>(
+        _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
+    ) throws {
+        guard writer.unifiesNaN, let value else { return try writer.writeField(name, value) }
+        try writer.writeField(name, hash(of: value, at: variable))
+    }
+
+    /// Does the same for a variable of a fixed size, without looking up a conformance.
+    @inlinable
+    public func write<Value: Codable & WireCodable & BitwiseCopyable>(
+        _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
+    ) throws {
+        guard writer.unifiesNaN, let value else { return try writer.writeField(name, value) }
+        try writer.writeField(name, StateHasher.digest { try value.write(to: &$0) })
+    }
+
+    /// Always throws, for a variable that cannot be stored.
+    public func write<Value>(_ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter)
+        throws
+    {
+        try writer.writeField(name, value)
+    }
+
+    @usableFromInline
+    func hash<Value: Codable>(of value: Value, at variable: Int) -> UInt64 {
+        (self[variable] ?? Self.hashWhole(value, at: variable)).hash
+    }
+
+    // MARK: - After an update
+
+    /// Takes over or renews the hash of a variable.
+    ///
+    /// - Throws: An error if a changed value cannot be encoded and decoded again.
+    @inlinable
+    public mutating func note<Value: Codable>(
+        _ value: Value, at variable: Int, since previous: Value, _ previousHashes: VariableHashes
+    ) throws {
+        if _isPOD(Value.self), Value.self is any StandardValue.Type { return }
+        try noteChange(of: value, at: variable, since: previous, previousHashes)
+    }
+
+    /// Does nothing, for a variable that cannot be stored.
+    public mutating func note<Value>(
+        _ value: Value, at variable: Int, since previous: Value, _ previousHashes: VariableHashes
+    ) throws {}
+
+    @usableFromInline
+    mutating func noteChange<Value: Codable>(
+        of value: Value, at variable: Int, since previous: Value, _ previousHashes: VariableHashes
+    ) throws {
+        let earlier = previousHashes[variable]
+        let isChanged = !StoredBits.areEqual(value, previous)
+        if !isChanged, let earlier { return kept.append(earlier) }
+        let needsCheck = DecodingCheck.covers(Value.self)
+        if needsCheck, let elements = Self.elements(of: value) {
+            return kept.append(try Self.hashChanges(of: elements, at: variable, since: previous, earlier))
+        }
+        if needsCheck, isChanged { try DecodingCheck.run(on: value) }
+        // A value of a fixed size is short.
+        guard !_isPOD(Value.self) else { return }
+        let whole = Self.hashWhole(value, at: variable)
+        if needsCheck || whole.hashedBytes > Self.shortBytesMax { kept.append(whole) }
+    }
+
+    // MARK: - Hashing
+
+    /// Returns the array or the dictionary that a value is, also inside an optional; nil for any other value.
+    private static func elements<Value>(of value: Value) -> (any ElementwiseHashable)? {
+        // Casting a value takes several times as long as testing its type.
+        guard Value.self is any ElementwiseHashable.Type || Value.self is any ExpressibleByNilLiteral.Type else {
+            return nil
+        }
+        guard let elements = value as? any ElementwiseHashable, !type(of: elements).isBytes else { return nil }
+        return elements
+    }
+
+    private static func hashWhole<Value: Codable>(_ value: Value, at variable: Int) -> Kept {
+        var bytes = 0
+        let hash =
+            if let elements = elements(of: value) {
+                hashElements(of: elements, counting: &bytes)
+            } else {
+                StateHasher.digest { writer in
+                    try writer.write(value)
+                    bytes = writer.count
+                }
+            }
+        return Kept(variable: variable, hash: hash, hashedBytes: bytes)
+    }
+
+    private static func hashElements<Elements: ElementwiseHashable>(of elements: Elements, counting bytes: inout Int)
+        -> UInt64
+    {
+        var hash = UInt64(elements.count)
+        Elements.withElementWriter { write in
+            for element in elements {
+                let elementHash = StateHasher.digest { writer in
+                    try write(element, &writer)
+                    bytes += writer.count
+                }
+                hash = Elements.combine(hash, withElement: elementHash)
+            }
+        }
+        return hash
+    }
+
+    /// Checks and hashes the new elements of a collection, and takes over the hashes of the other elements.
+    private static func hashChanges<Elements: ElementwiseHashable, Value>(
+        of elements: Elements, at variable: Int, since previous: Value, _ earlier: Kept?
+    ) throws -> Kept {
+        // The previous value of an optional collection may be nil.
+        var unchanged = (Self.elements(of: previous) as? Elements).map { UnchangedElements(in: $0) }
+        var result = Kept(variable: variable, hash: UInt64(elements.count))
+        result.ofElements.reserveCapacity(elements.count)
+        try Elements.withElementWriter { write in
+            for element in elements {
+                let offset = unchanged?.offset(ofNext: element)
+                if offset == nil { try Elements.checkDecoding(of: element) }
+                let hash =
+                    if let offset, let earlier { earlier.ofElements[offset] } else {
+                        StateHasher.digest { try write(element, &$0) }
+                    }
+                result.ofElements.append(hash)
+                result.hash = Elements.combine(result.hash, withElement: hash)
+            }
+        }
+        return result
+    }
+}
