@@ -3,12 +3,23 @@ import LockstepCoreTesting
 import LockstepShards
 
 extension TestCluster {
+    /// Hosts an actor by key on all running nodes, and on each node that starts later. Lockstep chooses the number of its shards.
+    ///
+    /// See ``host(_:shards:placement:options:performing:_:)`` for the parameters and the errors.
+    public func host<Replica: KeyedActor>(
+        _ id: GroupID, placement: ReplicaPlacement = .replicas(3, atLeast: 1), options: GroupOptions? = nil,
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> TestGroup<Replica.Sharded> {
+        try await host(id, shards: nil, placement: placement, options: options, performing: perform, make)
+    }
+
     /// Hosts an actor in shards on all running nodes, and on each node that starts later. Returns when the shards have begun.
     ///
     /// `shards` is the number of shards with which the actor begins. See ``host(_:placement:options:performing:_:)`` for the other
     /// parameters and the errors.
     public func host<Replica: ReplicatedActor>(
-        _ id: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        _ id: GroupID, shards: Int?, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
         options: GroupOptions? = nil,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica

@@ -114,6 +114,30 @@ private distributed actor Stock {
     }
 }
 
+@Wire private struct Label: Codable, Sendable { var tags = Tags() }
+
+/// Has tags in each kind of variable.
+@Replicated(key: String.self)
+private distributed actor Shelf {
+    enum Place: CaseIterable, Codable { case optional, array, dictionary, nested, wire }
+
+    private var optional: Tags? = Tags()
+    private var array = [Tags(), Tags()]
+    private var dictionary = ["a": Tags(), "b": Tags()]
+    private var nested = [[Tags()]]
+    private var label = Label()
+
+    distributed func tag(_ place: Place) {
+        switch place {
+        case .optional: optional?.names.append("tag")
+        case .array: array[1].names.append("tag")
+        case .dictionary: dictionary["b"]?.names.append("tag")
+        case .nested: nested[0][0].names.append("tag")
+        case .wire: label.tags.names.append("tag")
+        }
+    }
+}
+
 @Replicated
 private distributed actor TaggedTable {
     private var entries = KeyedMap<String, Tags>()
@@ -218,6 +242,17 @@ struct RollbackTests {
             #expect(await code { try await stocks["b"].tag() } == .encodingFailed)
             #expect(await code { try await stocks["a"].give(to: "b") } == .encodingFailed)
             for key in ["a", "b"] { #expect(try await stocks[key].receive(0) == 0) }
+        }
+    }
+
+    @Test("An update fails if the value that cannot be decoded is inside an optional, a collection or a fast struct")
+    func undecodableInside() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            let shelf = try await cluster["a"].host("shelves") { Shelf(actorSystem: $0) }["a"]
+            for place in Shelf.Place.allCases {
+                for _ in 0..<3 { try await shelf.tag(place) }
+                #expect(await code { try await shelf.tag(place) } == .encodingFailed, "\(place)")
+            }
         }
     }
 

@@ -7,10 +7,10 @@ package struct TestHosting: Sendable {
         package let id: GroupID
         package let placement: ReplicaPlacement
         package var options: GroupOptions
-        /// The number of shards with which a sharded actor begins.
-        package let shards: Int
+        /// The number of shards with which a sharded actor begins; nil if Lockstep chooses it.
+        package let shards: Int?
 
-        package init(id: GroupID, placement: ReplicaPlacement, options: GroupOptions, shards: Int = 1) {
+        package init(id: GroupID, placement: ReplicaPlacement, options: GroupOptions, shards: Int? = nil) {
             self.id = id
             self.placement = placement
             self.options = options

@@ -257,7 +257,10 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
 
     @usableFromInline
     static var notSharded: LockstepError {
-        LockstepError(.unsupported, "\(Actor.self) has an actor for each key. Host it with `host(_:shards:)`.")
+        LockstepError(
+            .unsupported,
+            "\(Actor.self) has an actor for each key. In generic code, constrain its type to `KeyedActor` before you host it."
+        )
     }
 
     private static var nestedTooDeeply: LockstepError {

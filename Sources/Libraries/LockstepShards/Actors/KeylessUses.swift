@@ -1,25 +1,6 @@
 // Overloads for an actor by key that is used like one group. They return the right types, so that the next lines add no errors.
 // They are deprecated instead of unavailable, because the compiler would pass over an unavailable overload and choose the general method.
 
-extension Node {
-    /// Always throws `unsupported`, because an actor by key needs shards.
-    @_documentation(visibility: internal)
-    @available(*, deprecated, message: "an actor by key is hosted in shards; add 'shards:'")
-    public func host<Replica: KeyedActor>(
-        _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
-        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
-    ) async throws -> Replica.Sharded where Replica.Effect == Never { throw ActorTable<Replica>.notSharded }
-
-    /// Always throws `unsupported`, because an actor by key needs shards.
-    @_documentation(visibility: internal)
-    @available(*, deprecated, message: "an actor by key is hosted in shards; add 'shards:'")
-    public func host<Replica: KeyedActor>(
-        _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
-        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
-        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
-    ) async throws -> Replica.Sharded { throw ActorTable<Replica>.notSharded }
-}
-
 extension Client {
     /// Always throws `unsupported`, because an actor by key has shards.
     @_documentation(visibility: internal)

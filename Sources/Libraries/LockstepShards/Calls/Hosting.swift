@@ -12,7 +12,34 @@ private enum ShardDefaults {
 }
 
 extension Node {
-    /// Hosts an actor in shards, and returns the handle that calls it by key.
+    /// Hosts an actor by key, and returns the handle that calls it.
+    ///
+    /// ```swift
+    /// let carts = try await node.host("carts") { Cart(actorSystem: $0) }
+    /// try await carts[id].add(line)
+    /// ```
+    ///
+    /// Lockstep divides the keys into the fewest shards that give every member the same share, and adds shards when members join. See
+    /// ``host(_:shards:placement:options:_:)`` for the parameters and the errors.
+    public func host<Replica: KeyedActor>(
+        _ name: GroupID, placement: ReplicaPlacement = .replicas(3, atLeast: 1), options: GroupOptions = GroupOptions(),
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded where Replica.Effect == Never {
+        try await host(name, shards: nil, placement: placement, options: options, make)
+    }
+
+    /// Hosts an actor by key whose updates leave effects to be done outside.
+    ///
+    /// `perform` performs an effect on one member, and runs again if it throws.
+    public func host<Replica: KeyedActor>(
+        _ name: GroupID, placement: ReplicaPlacement = .replicas(3, atLeast: 1), options: GroupOptions = GroupOptions(),
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded {
+        try await host(name, shards: nil, placement: placement, options: options, performing: perform, make)
+    }
+
+    /// Hosts an actor in a given number of shards, and returns the handle that calls it by key.
     ///
     /// ```swift
     /// let accounts = try await node.host("accounts", shards: 16, placement: .replicas(3)) { Accounts(actorSystem: $0) }
@@ -25,13 +52,13 @@ extension Node {
     /// - Parameters:
     ///   - name: The actor's name.
     ///   - shards: The number of shards with which the actor begins, from 1 to 1,024. Later only ``Shards/resize(to:progress:)``
-    ///     changes the number, and this node follows it by itself.
+    ///     changes the number, and this node follows it automatically. With nil, Lockstep chooses the number for the members.
     ///   - placement: Which members have the replicas of each shard.
     ///   - options: The options of each shard. By default a shard has rings of 64 KiB, and the shards take turns at the pollers.
     ///   - make: Makes a replica of a shard.
     /// - Throws: The errors of hosting a group, or `invalidConfiguration` for a canary or a wrong number of shards.
     public func host<Replica: ReplicatedActor>(
-        _ name: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        _ name: GroupID, shards: Int?, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
         options: GroupOptions = GroupOptions(),
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica>, Replica.Effect == Never {
@@ -43,7 +70,7 @@ extension Node {
     /// `perform` performs an effect on one member, and runs again if it throws. See
     /// ``host(_:shards:placement:options:_:)`` for the other parameters.
     public func host<Replica: ReplicatedActor>(
-        _ name: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        _ name: GroupID, shards: Int?, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
         options: GroupOptions = GroupOptions(),
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
@@ -55,7 +82,7 @@ extension Node {
 
     /// Hosts an actor in shards, with the settings that only tests change.
     func host<Replica: ReplicatedActor>(
-        _ name: GroupID, shards: Int, placement: ReplicaPlacement, options: GroupOptions, tuning: ShardTuning,
+        _ name: GroupID, shards count: Int?, placement: ReplicaPlacement, options: GroupOptions, tuning: ShardTuning,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
@@ -66,8 +93,11 @@ extension Node {
             try await self.checkRelease(of: indices, in: name, options.keyedStorage, make)
             return indices.last.map { $0 + 1 }
         }
-        let shards = try await Shards.host(name, count: shards, existing: existing, on: self, options, tuning, make) {
-            group, options, make in
+        // Without a number the actor begins with one shard, because members that host it in different views would choose differently.
+        let planner = count == nil ? ShardPlanner(node: configuration.name, placement: placement, tuning: tuning) : nil
+        let shards = try await Shards.host(
+            name, count: count ?? 1, existing: existing, planner: planner, on: self, options, tuning, make
+        ) { group, options, make in
             try await self.host(group, placement: placement, options: options, performing: perform, make)
         }
         return Replica.Sharded(shards)
@@ -151,7 +181,8 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
     /// - Parameter existing: Returns the number of shards that are known to exist, which are hosted in place of the first `count`. It
     ///   runs after the map is hosted, because only then has the node erased the logs of deleted groups.
     package static func host(
-        _ name: GroupID, count: Int, existing: () async throws -> Int? = { nil }, on host: some GroupHost,
+        _ name: GroupID, count: Int, existing: () async throws -> Int? = { nil }, planner: ShardPlanner? = nil,
+        on host: some GroupHost,
         _ options: GroupOptions, _ tuning: ShardTuning, _ make: @escaping Make,
         hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
     ) async throws -> Shards {
@@ -212,7 +243,9 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         let route = ShardRoute(shards, Replica.cachedSchema)
         map.group.nodeReferences?.add(route, named: name)
         Task.detached {
+            let planning = planner.map { planner in Task { await planner.run(ShardControl(map, groups)) } }
             await follow(map, groups, firstCount: count)
+            planning?.cancel()
             map.group.nodeReferences?.remove(route, named: name)
         }
         return shards

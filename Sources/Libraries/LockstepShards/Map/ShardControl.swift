@@ -131,7 +131,9 @@ package struct ShardControl: Sendable {
     }
 
     /// See ``Shards/resize(to:progress:)``.
-    package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
+    package func resize(
+        to count: Int, byOperator: Bool = true, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }
+    ) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // Entries that were left behind in another shard do not prevent a resize, which may be the way back to them.
         for report in try await survey().reports {
@@ -144,7 +146,7 @@ package struct ShardControl: Sendable {
             throw LockstepError(
                 .encodingFailed, "The resize of \"\(map.group.id)\" was refused, and has changed nothing. \(obstacle)")
         }
-        try await moveSlots(toShards: count, progress: progress)
+        try await moveSlots(toShards: count, byOperator: byOperator, progress: progress)
     }
 
     /// Returns the first entry that a resize would have to move, and that cannot travel; nil if there is no such entry.
@@ -203,8 +205,10 @@ package struct ShardControl: Sendable {
     }
 
     /// Orders the moves of a resize, and waits for their end.
-    func moveSlots(toShards count: Int, progress: @Sendable (_ movingSlots: Int) -> Void) async throws {
-        try await map.resize(to: count, among: map.group.members.count)
+    func moveSlots(toShards count: Int, byOperator: Bool = true, progress: @Sendable (_ movingSlots: Int) -> Void)
+        async throws
+    {
+        try await map.resize(to: count, among: map.group.members.count, byOperator: byOperator)
         let start = now()
         var surveyedAt = start
         while true {

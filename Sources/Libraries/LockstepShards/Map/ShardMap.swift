@@ -23,6 +23,8 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
         var isChecked = false
         /// The reason why the shards have stopped.
         var halt: String?
+        /// Unused if the program names the number of shards.
+        var plan = ShardPlan()
     }
 
     private struct Survey: Codable, Sendable {
@@ -141,7 +143,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
     @Query distributed func spareMemoryBytes() -> Int { actorSystem.spareMemoryBytes }
 
     /// Begins to move slots until `count` shards have equal shares.
-    distributed func resize(to count: Int, among members: Int) throws {
+    distributed func resize(to count: Int, among members: Int, byOperator: Bool) throws {
         if let reason = state.halt { throw LockstepError.inconsistent(id.group, reason) }
         guard epoch > 0, (1...Self.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // A slot's next move is ordered only after its last move is complete.
@@ -150,6 +152,7 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
             throw LockstepError(
                 .notExecuted, "\"\(id)\" is being resized to \(state.count) shards. Wait until that is complete.")
         }
+        state.plan.isOperatorsChoice = byOperator
         state.groupCount = max(count, state.groupCount)
         state.count = count
         try beginNewShards()
@@ -163,6 +166,9 @@ distributed actor ShardMap: ClientAware, ChecksBeforeChanging {
             try send(.move(order), to: from)
         }
     }
+
+    /// Records that the number of shards suits a number of members.
+    distributed func notePlanned(members: Int) { state.plan.members = members }
 
     /// Returns the time that each source of a resize waits between two parts.
     ///

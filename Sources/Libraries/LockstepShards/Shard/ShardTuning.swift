@@ -10,6 +10,10 @@ package struct ShardTuning: Sendable {
     var chunkBytes: Int { inlineBytes / 8 }
     /// The size of the pieces in which an entry above ``inlineBytes`` travels.
     package var pieceBytes = 1 << 20
+    /// The time for which new members must have stayed before they get shards. Members that are started together then cause one resize.
+    var growthDelay = Duration.seconds(10)
+    /// The time for which members must have been gone before shards are merged. It outlasts the restart of a host.
+    var shrinkDelay = Duration.seconds(600)
     /// True if no work is left to another thread, because the replicas are rebuilt too often to see its end.
     var worksInline = false
     /// Makes one in this many parts meet an entry that cannot move, until a time.

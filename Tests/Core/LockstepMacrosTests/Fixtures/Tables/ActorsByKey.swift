@@ -70,7 +70,6 @@ distributed actor UsesByKey {
 
 func useLikeOneGroup(_ node: Node, _ client: Client) async throws {
     let hosted = try await node.host("uses") { UsesByKey(actorSystem: $0) }
-    // expected-warning @-1 {{an actor by key is hosted in shards; add 'shards:'}}
     let called = try await client.group(UsesByKey.self, "uses")
     // expected-warning @-1 {{an actor by key has shards; use 'shards(_:_:)'}}
     try await hosted[1].add()

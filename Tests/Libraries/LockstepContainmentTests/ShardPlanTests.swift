@@ -1,0 +1,125 @@
+import LockstepTesting
+import Testing
+
+@testable import LockstepShards
+
+@Replicated(key: Int.self)
+private distributed actor Counter {
+    private var count = 0
+
+    distributed func add() -> Int {
+        count += 1
+        return count
+    }
+}
+
+@Suite("The number of shards that Lockstep chooses", .timeLimit(.minutes(2)))
+struct ShardPlanTests {
+    /// Returns the number of shards after each of some numbers of members.
+    private func shardCounts(for members: [Int], pollers: Int = 1, chosen: Int? = nil) -> [Int] {
+        var plan = ShardPlan(isOperatorsChoice: chosen != nil)
+        var present = chosen ?? 1
+        var groupCount = present
+        return members.map { count in
+            let hosts = ShardPlan.Hosts(count: count, replicas: 3, pollers: pollers)
+            if let next = plan.shardCount(for: hosts, present: present, groupCount: groupCount) {
+                present = next
+                groupCount = max(groupCount, next)
+                plan.members = count
+            }
+            return present
+        }
+    }
+
+    @Test("An actor gets the fewest shards that give each member and each poller the same share")
+    func fewest() {
+        #expect((1...10).map { shardCounts(for: [$0])[0] } == [1, 1, 1, 4, 5, 2, 7, 8, 3, 10])
+        #expect(shardCounts(for: [3, 6, 9, 10, 12]) == [1, 2, 3, 10, 12])
+        #expect(shardCounts(for: [3, 6], pollers: 2) == [2, 4])
+    }
+
+    @Test("Members that fail and return move no keys, and no history gives more shards than members")
+    func failures() {
+        #expect(shardCounts(for: [9, 8, 5, 9]) == [3, 3, 3, 3])
+        let members = (0..<1000).map { _ in Int.random(in: 1...12) }
+        #expect(shardCounts(for: members).allSatisfy { $0 <= 12 })
+    }
+
+    @Test(
+        "Three members have one shard again after a fourth has replaced one of them, unless an operator has chosen more"
+    )
+    func replacement() {
+        #expect(shardCounts(for: [3, 4, 3]) == [1, 4, 1])
+        #expect(shardCounts(for: [3, 4, 3], chosen: 8) == [8, 8, 8])
+    }
+
+    private func host(on node: Node) async throws -> Counter.Sharded {
+        var tuning = ShardTuning()
+        tuning.growthDelay = .milliseconds(200)
+        tuning.shrinkDelay = .milliseconds(500)
+        return try await node.host(
+            "counters", shards: nil, placement: .replicas(3, atLeast: 1), options: GroupOptions(), tuning: tuning,
+            performing: { _, _ in }
+        ) { Counter(actorSystem: $0) }
+    }
+
+    /// Returns the number of slots of which each member has a replica.
+    private func shares(of counters: Counter.Sharded) async throws -> [String: Int] {
+        let layout = try await counters.shards.layout
+        var shares: [String: Int] = [:]
+        for (slots, shard) in layout {
+            for member in try await counters.shards.shard(shard).group.members {
+                shares[member.name, default: 0] += slots.count
+            }
+        }
+        return shares
+    }
+
+    /// Lets further nodes join or the last nodes leave, while each key is counted. Returns when each node has an equal share.
+    private func change(
+        _ nodes: inout [Node], to count: Int, shards: Int, _ counters: Counter.Sharded, _ rounds: inout Int
+    )
+        async throws
+    {
+        while nodes.count > count { await nodes.removeLast().leave() }
+        while nodes.count < count {
+            var configuration = nodes[0].configuration
+            configuration.name = "further-\(nodes.count)"
+            nodes.append(try await Node.join(configuration, logger: nodes[0].logger))
+            _ = try await host(on: nodes[nodes.count - 1])
+        }
+        let share = Slot.count * 3 / count
+        while true {
+            rounds += 1
+            for key in 0..<20 { #expect(try await counters[key].add() == rounds) }
+            let shares = try await shares(of: counters)
+            let isEven = shares.count == count && shares.values.allSatisfy { abs($0 - share) <= 3 }
+            if isEven, try await Set(counters.shards.layout.map(\.shard)).count == shards { return }
+        }
+    }
+
+    private func follow(_ steps: [(members: Int, shards: Int)]) async throws {
+        try await withCluster(of: steps[0].members) { founders in
+            var nodes = founders
+            var handles: [Counter.Sharded] = []
+            for node in nodes { handles.append(try await host(on: node)) }
+            var rounds = 0
+            var failure: (any Error)?
+            do {
+                for step in steps {
+                    try await change(&nodes, to: step.members, shards: step.shards, handles[0], &rounds)
+                }
+            } catch {
+                failure = error
+            }
+            for node in nodes.dropFirst(founders.count) { await node.leave() }
+            if let failure { throw failure }
+        }
+    }
+
+    @Test("Nine members have equal shares of the keys, and a tenth member takes its share while calls continue")
+    func growth() async throws { try await follow([(9, 3), (10, 10)]) }
+
+    @Test("The keys of three members are in one shard, before and after a fourth member has had a share")
+    func shrinking() async throws { try await follow([(3, 1), (4, 4), (3, 1)]) }
+}
