@@ -383,7 +383,7 @@ let package = Package(
         .tests("Core/LockstepEncodingTests", ["LockstepFixtures"]),
         .tests(
             "Core/LockstepFabricTests",
-            ["Lockstep", "LockstepCertificates", "LockstepCoreTesting", .nioCore, .nioEmbedded, .nioPosix, .nioSSL]),
+            ["Lockstep", "LockstepCertificates", "LockstepCoreTesting", .nioCore, .nioSSL]),
         .tests(
             "Core/LockstepMacrosTests",
             [

@@ -2,11 +2,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
+
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441
+#endif
 
 static int make_address(const char *name, size_t length, struct sockaddr_un *address, socklen_t *size) {
     if (length + 1 > sizeof address->sun_path) return -ENAMETOOLONG;
@@ -143,10 +151,27 @@ int lockstep_ready_watch(int set, int descriptor, uint32_t events, uint64_t key)
     return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event) == 0 ? 0 : -errno;
 }
 
-int lockstep_ready_wait(int set, uint64_t *keys, int capacity, int timeout) {
+int lockstep_ready_wait(int set, uint64_t *keys, int capacity, int64_t timeout) {
     enum { AT_ONCE = 64 };
     struct epoll_event events[AT_ONCE];
-    int count = epoll_wait(set, events, capacity < AT_ONCE ? capacity : AT_ONCE, timeout);
-    for (int index = 0; index < count; index++) keys[index] = events[index].data.u64;
-    return count < 0 ? -errno : count;
+    if (capacity > AT_ONCE) capacity = AT_ONCE;
+    long count;
+    // Clients wait for whole milliseconds, and so also run on kernels before 5.11, which lack the precise call.
+    if (timeout < 0 || (timeout % 1000000 == 0 && timeout / 1000000 <= INT_MAX)) {
+        count = epoll_wait(set, events, capacity, timeout < 0 ? -1 : (int)(timeout / 1000000));
+    } else {
+        struct timespec limit = {timeout / 1000000000, timeout % 1000000000};
+        count = syscall(SYS_epoll_pwait2, set, events, capacity, &limit, NULL, 0);
+    }
+    for (long index = 0; index < count; index++) keys[index] = events[index].data.u64;
+    return count < 0 ? -errno : (int)count;
 }
+
+int lockstep_event_make(void) {
+    int event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    return event < 0 ? -errno : event;
+}
+
+void lockstep_event_raise(int event) { eventfd_write(event, 1); }
+
+void lockstep_event_clear(int event) { eventfd_read(event, &(eventfd_t){0}); }

@@ -28,7 +28,11 @@ package protocol Fabric: AnyObject {
     /// Sends pending pushes without waking the peers: for peers that are known to poll.
     func flush(_ peers: PeerSet)
 
-    /// Takes the doorbells that have rung since the last call, each at least once.
+    /// Makes the pushes visible that have arrived, and sends what earlier flushes have left. A thread that waits for a peer without
+    /// ``takeDoorbells(_:)`` or ``park(until:unless:)`` must call this.
+    func poll()
+
+    /// Polls, and takes the doorbells that have rung since the last call, each at least once.
     func takeDoorbells(_ body: (Int) -> Void)
 
     /// The doorbells whose data may change without another ring: the last doorbell of each peer whose doorbells cost a push.
@@ -53,6 +57,9 @@ package protocol Fabric: AnyObject {
 extension Fabric {
     /// Does nothing: by default, pushes are not buffered.
     package func flush(_ peers: PeerSet) {}
+
+    /// Does nothing: by default, pushes arrive without help.
+    package func poll() {}
 
     package var watchedDoorbells: [Int] { [] }
 

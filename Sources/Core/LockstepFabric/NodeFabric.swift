@@ -9,8 +9,8 @@ import Synchronization
 /// write and its read, so that at least one of them sees the other. `docs/internals/models/park-wake` has a model of this that is
 /// checked exhaustively.
 ///
-/// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's copy, and wakes the thread there if it
-/// sleeps: after the data has arrived, it raises the same wake word as that process's own threads.
+/// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's copy. Over TCP the thread reads its sockets itself, and sleeps on
+/// them (``FabricSockets``). Over RDMA, a waking push raises the same wake word as that process's own threads.
 package final class NodeFabric: Fabric {
     private let own: SharedMemoryRegion
     private let me: Peer
@@ -24,6 +24,8 @@ package final class NodeFabric: Fabric {
     private let remotes = ThreadBound<[RemotePeer]>([])
     /// The number of consecutive attempts to park that a peer had not acknowledged.
     private var unreadyLooks = 0
+    /// True if a socket has had an event since the thread began to park. The last check for work may have missed its data.
+    @exclusivity(unchecked) private var hasServedSockets = false
     /// The memory of each peer, by its index.
     private var memories = [(any PeerMemory)?](repeating: nil, count: Peer.countMax)
 
@@ -181,12 +183,20 @@ package final class NodeFabric: Fabric {
         }
     }
 
+    /// The sockets that this thread reads; nil if it has never had a peer over TCP.
+    private var sockets: FabricSockets? { own.existingSockets(of: channel) }
+
+    package func poll() {
+        if sockets?.serve() == true { hasServedSockets = true }
+        for place in remotes.value.indices { remotes.value[place].link.poll() }
+    }
+
     package func takeDoorbells(_ body: (Int) -> Void) {
+        if !isWithinHost { poll() }
         for place in links.value.indices {
             while let doorbell = links.value[place].takeDoorbell() { body(doorbell) }
         }
         for place in remotes.value.indices {
-            remotes.value[place].link.poll()
             let former = remotes.value[place].watchedDoorbell
             var watched = former
             while let doorbell = remotes.value[place].takeDoorbell() {
@@ -225,14 +235,24 @@ package final class NodeFabric: Fabric {
         defer { parked.store(0) }
         var isReady = true
         for remote in remotes.value where !remote.link.prepareToPark() { isReady = false }
-        guard !hasWork() else { return unreadyLooks = 0 }
+        hasServedSockets = false
+        guard !hasWork(), !hasServedSockets else { return unreadyLooks = 0 }
         guard !isReady else {
             unreadyLooks = 0
-            return waitSet.wait(until: deadline())
+            return sleep(until: deadline())
         }
         unreadyLooks += 1
         guard let nap = Self.nap(after: unreadyLooks) else { return }
-        waitSet.wait(until: min(deadline() ?? .max, lockstep_monotonic_ns() + nap))
+        sleep(until: min(deadline() ?? .max, lockstep_monotonic_ns() + nap))
+    }
+
+    private func sleep(until deadline: Int64?) {
+        guard let sockets else { return waitSet.wait(until: deadline) }
+        if links.value.isEmpty {
+            sockets.sleep(until: deadline) { waitSet.isAsExpected }
+        } else {
+            sockets.sleep(on: waitSet, until: deadline, relayingTo: own.waker(of: channel))
+        }
     }
 
     /// Returns a thread's sleep time in nanoseconds, given how often its peer has not acknowledged that it parks; nil

@@ -52,8 +52,12 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    // Closing fails only if the channel is closed already.
-                    guard filter?(address, { try? await channel.close() }) ?? true else { throw ChannelError.eof }
+                    let cut: @Sendable () async -> Void = { [handover = socket.handover] in
+                        // Closing fails only if the channel is closed already.
+                        try? await channel.close()
+                        handover.abort()
+                    }
+                    guard filter?(address, cut) ?? true else { throw ChannelError.eof }
                     socket.noteAttempt(on: channel)
                     try channel.closeOnExec()
                     try Self.prepare(channel, to: address, node, security, socket)
@@ -63,7 +67,7 @@ package final class TCPNetwork: StreamNetwork {
             .whenComplete { result in
                 switch result {
                 case .success(let channel):
-                    if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
+                    socket.enforce(limits.limit(for: purpose), on: channel)
                     // With TLS the socket begins when the gate opens.
                     if security.isPlain { socket.begin(on: channel) }
                 case .failure: socket.end()

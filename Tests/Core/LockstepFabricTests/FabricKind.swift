@@ -1,8 +1,8 @@
 import CLockstep
 import Foundation
 import Glibc
+import LockstepEncoding
 import NIOCore
-import NIOPosix
 import Synchronization
 import Testing
 
@@ -54,10 +54,10 @@ enum FabricKind: CaseIterable, Sendable {
         case .copied:
             try CopiedMemory.pair(first, second)
         case .tcp:
-            try TCPMemory.pair(first, second, StreamEnds())
+            try TCPMemory.pair(first, second, self)
         #if TLS
             case .tls:
-                try TCPMemory.pair(first, second, try StreamEnds.tls())
+                try TCPMemory.pair(first, second, self)
         #endif
         case .verbs:
             try VerbsHost.pair(first, second)
@@ -143,53 +143,61 @@ final class CopiedMemory: RemoteMemory {
 extension TCPMemory {
     /// Two nodes on this host, connected through the loopback network.
     fileprivate static func pair(
-        _ first: SharedMemoryRegion, _ second: SharedMemoryRegion, _ ends: StreamEnds
+        _ first: SharedMemoryRegion, _ second: SharedMemoryRegion, _ kind: FabricKind
     ) throws -> [TCPMemory] {
         let caller = try TCPMemory(size: regionSize, isCalled: false, pollers: (second.pollers, first.pollers))
         let called = try TCPMemory(size: regionSize, isCalled: true, pollers: (first.pollers, second.pollers))
-        let group = MultiThreadedEventLoopGroup.singleton
         for channel in caller.channels(from: first) {
-            let isAccepted = group.next().makePromise(of: Void.self)
-            let server = try ServerBootstrap(group: group)
-                .childChannelInitializer { socket in
-                    socket.eventLoop.makeCompletedFuture {
-                        try ends.prepareCalled(socket)
-                        try socket.pipeline.syncOperations.addHandler(Acceptance(isAccepted))
-                        try called.begin(channel, on: socket, of: second)
-                    }
-                }
-                .bind(host: "127.0.0.1", port: 0).wait()
-            let address = try #require(server.localAddress)
-            // Only when it is connected, because it says something at once.
-            try ClientBootstrap(group: group)
-                .channelInitializer { socket in socket.eventLoop.makeCompletedFuture { try ends.prepareCaller(socket) }
-                }
-                .connect(to: address)
-                .flatMapThrowing { socket in
-                    try caller.begin(channel, on: socket, of: first)
-                }.wait()
-            try isAccepted.futureResult.wait()
-            try server.close().wait()
+            let ends = try StreamEnds(kind)
+            try called.begin(channel, on: ends.called(), of: second)
+            try caller.begin(channel, on: ends.caller(), of: first)
         }
         return [called, caller]
     }
 }
 
-/// The layer between the bytes of a connection and its two ends.
+/// The two ends of a connection through the loopback network.
 struct StreamEnds: Sendable {
-    var prepareCalled: @Sendable (any Channel) throws -> Void = { _ in }
-    var prepareCaller: @Sendable (any Channel) throws -> Void = { _ in }
+    let descriptors: (caller: Descriptor, called: Descriptor)
+    #if TLS
+        private let sessions: (client: TLSSession, server: TLSSession)?
+    #endif
+
+    init(_ kind: FabricKind = .tcp) throws {
+        func makeSocket() -> Descriptor { Descriptor(owning: socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)) }
+        let listener = makeSocket()
+        let caller = makeSocket()
+        var address = try SocketAddress(ipAddress: "127.0.0.1", port: 0).withSockAddr { address, _ in address.pointee }
+        var size = socklen_t(MemoryLayout<sockaddr>.size)
+        try #require(bind(listener.number, &address, size) == 0 && listen(listener.number, 1) == 0)
+        try #require(getsockname(listener.number, &address, &size) == 0 && connect(caller.number, &address, size) == 0)
+        descriptors = (caller, Descriptor(owning: accept(listener.number, nil, nil)))
+        var isOn: Int32 = 1
+        for end in [descriptors.caller, descriptors.called] {
+            setsockopt(end.number, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, socklen_t(MemoryLayout<Int32>.size))
+        }
+        #if TLS
+            sessions = kind == .tls ? try TLSSession.connectedPair(Self.tlsContext.get()) : nil
+        #endif
+    }
+
+    func caller() -> sending DirectSocket {
+        let socket = DirectSocket(descriptors.caller)
+        #if TLS
+            socket.tls = sessions?.client
+        #endif
+        return socket
+    }
+
+    func called() -> sending DirectSocket {
+        let socket = DirectSocket(descriptors.called)
+        #if TLS
+            socket.tls = sessions?.server
+        #endif
+        return socket
+    }
 
     #if TLS
-        static func tls() throws -> StreamEnds {
-            let context = try tlsContext.get()
-            return StreamEnds {
-                try $0.pipeline.syncOperations.addHandler(TLSHandler(TLSSession(context, as: .server)))
-            } prepareCaller: {
-                try $0.pipeline.syncOperations.addHandler(TLSHandler(TLSSession(context, as: .client)))
-            }
-        }
-
         /// That of a node with a certificate of its own.
         static let tlsContext = Result {
             let folder = FileManager.default.temporaryDirectory
@@ -202,18 +210,4 @@ struct StreamEnds: Sendable {
             return try TLSCredentials(reading: .init(in: "\(folder)/a"), of: node).context
         }
     #endif
-}
-
-/// Tells when a connection that has come in is active. A listener that is closed before would take it along.
-private final class Acceptance: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private let isAccepted: EventLoopPromise<Void>
-
-    init(_ isAccepted: EventLoopPromise<Void>) { self.isAccepted = isAccepted }
-
-    func channelActive(context: ChannelHandlerContext) {
-        context.fireChannelActive()
-        isAccepted.succeed()
-    }
 }

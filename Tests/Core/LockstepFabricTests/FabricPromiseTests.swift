@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import Synchronization
 import Testing
 
 @testable import LockstepFabric
@@ -28,6 +29,7 @@ struct FabricPromiseTests {
             var isInOrder = true
             var seen = 0 as UInt64
             while seen < last {
+                fabric.poll()
                 seen = fabric.peerRegion(of: Peer(0)).loadAcquiring(flag)
                 isInOrder = fabric.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) >= seen && isInOrder
             }
@@ -65,6 +67,7 @@ struct FabricPromiseTests {
             let peerRegion = fabric.peerRegion(of: Peer(0))
             var areWhole = true
             while peerRegion.loadAcquiring(pair.offset) == 0 {
+                fabric.poll()
                 for word in stride(from: range.lowerBound, to: range.upperBound, by: 8) {
                     let value = peerRegion.loadAcquiring(word)
                     areWhole = areWhole && value == pattern(value & 0xFF)
@@ -144,7 +147,10 @@ struct FabricPromiseTests {
         for _ in 0..<2 * Doorbell.countMax { first.notify(toSecond, of: 2) { true } }
         first.notify(toSecond, of: 5) { true }
         raise(on: first, at: pair.offset)
-        while second.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) == 0 { first.takeDoorbells { _ in } }
+        while second.peerRegion(of: Peer(0)).loadAcquiring(pair.offset) == 0 {
+            first.poll()
+            second.poll()
+        }
         #expect(taken(1, by: second).contains(Doorbell.all))
         first.notify(toSecond, of: 7) { true }
         while taken(1, by: second).last != 7 {}
@@ -172,6 +178,77 @@ struct FabricPromiseTests {
         }
         await answering
         #expect(pair.memories.allSatisfy { $0.peerRegion.loadAcquiring(pair.offset) == rounds.upperBound })
+    }
+
+    @Test(
+        "A thread with a peer on its host and a remote peer is woken by both, and by its own process",
+        arguments: FabricKind.allCases.filter(\.carriesValues))
+    func nearAndFar(kind: FabricKind) async throws {
+        let pair = try Pair(name: "near-and-far", kind)
+        let near = try SharedMemoryRegion(name: "near-and-far-2", size: regionSize)
+        let shared = try FabricKind.sharedMemory.connect(pair.regions[0], near)
+        _ = try near.allocate(8)
+        let rounds = 1...500 as ClosedRange<UInt64>
+        let seen = Atomic<UInt64>(0)
+        async let sleeping: Void = onThread {
+            let memories = [Peer(1): pair.memories[1], Peer(2): shared[1]]
+            let fabric = NodeFabric(own: pair.regions[0], me: Peer(0), memories: memories)
+            func sum() -> UInt64 {
+                (0...2).reduce(0) { $0 + fabric.peerRegion(of: Peer($1)).loadAcquiring(pair.offset) }
+            }
+            while seen.load(ordering: .relaxed) < 3 * rounds.upperBound {
+                fabric.park(until: nil) { sum() > seen.load(ordering: .relaxed) }
+                seen.store(sum(), ordering: .releasing)
+            }
+        }
+        await onThread {
+            let far = pair.fabric(1)
+            let close = NodeFabric(own: near, me: Peer(2), memories: [Peer(0): shared[0]])
+            for round in rounds {
+                let wakers = [
+                    { pair.raise(to: round, on: far, of: 1) }, { pair.raise(to: round, on: close, of: 1) },
+                    {
+                        pair.regions[0].region.storeReleasing(round, at: pair.offset)
+                        pair.regions[0].waker().wake()
+                    },
+                ]
+                for (place, wake) in wakers.enumerated() {
+                    wake()
+                    while seen.load(ordering: .acquiring) <= 3 * (round - 1) + UInt64(place) {
+                        far.poll()
+                        sched_yield()
+                    }
+                }
+            }
+        }
+        await sleeping
+    }
+
+    @Test("A thread that sleeps beside a remote peer is woken by its own process", arguments: FabricKind.allCases)
+    func ownWake(kind: FabricKind) async throws {
+        let pair = try Pair(name: "own-wake", kind)
+        let asked = Atomic(0)
+        let answered = Atomic(0)
+        let last = 5_000
+        async let sleeping: Void = onThread {
+            let fabric = pair.fabric(0)
+            while answered.load(ordering: .relaxed) < last {
+                fabric.park(until: nil) { asked.load(ordering: .acquiring) > answered.load(ordering: .relaxed) }
+                answered.store(asked.load(ordering: .acquiring), ordering: .releasing)
+            }
+        }
+        await onThread {
+            let other = pair.fabric(1)
+            for round in 1...last {
+                asked.store(round, ordering: .releasing)
+                pair.regions[0].waker().wake()
+                while answered.load(ordering: .acquiring) < round {
+                    other.poll()
+                    sched_yield()
+                }
+            }
+        }
+        await sleeping
     }
 
     @Test("A push during the last check ends the sleep", arguments: FabricKind.allCases)

@@ -1,6 +1,5 @@
 import Glibc
 import NIOCore
-import NIOPosix
 import Testing
 
 @testable import LockstepFabric
@@ -34,22 +33,16 @@ struct TCPFabricTests {
     func endTogetherWhenGarbageComes() throws {
         let region = try SharedMemoryRegion(name: "garbage", size: regionSize)
         let memory = try TCPMemory(size: regionSize, isCalled: true)
-        let group = MultiThreadedEventLoopGroup.singleton
-        let server = try ServerBootstrap(group: group)
-            .childChannelInitializer { socket in
-                socket.eventLoop.makeCompletedFuture {
-                    try memory.begin(.polling, on: socket, of: region)
-                }
-            }
-            .bind(host: "127.0.0.1", port: 0).wait()
-        let client = try ClientBootstrap(group: group).connect(to: #require(server.localAddress)).wait()
-        try client.writeAndFlush(ByteBuffer(repeating: 0xFF, count: 64)).wait()
-        try client.closeFuture.wait()
+        let ends = try StreamEnds()
+        try memory.begin(.polling, on: ends.called(), of: region)
+        let peer = ends.caller()
+        var garbage = ByteBuffer(repeating: 0xFF, count: 64)
+        peer.send(&garbage)
+        while memory.isOpen { region.existingSockets(of: .polling)?.serve(within: -1) }
         #expect(memory.peerRegion.loadAcquiring(0) == 0)
-        try server.close().wait()
     }
 
-    /// Much leaves on the connection's thread, and little on the one that flushes.
+    /// The pushes outrun the reader, so that some of them wait for room in the socket.
     @Test("Large and small pushes arrive in order", arguments: FabricKind.streams)
     func keepTheOrderOfMuchAndLittle(kind: FabricKind) async throws {
         let pair = try Pair(name: "sizes", kind)
@@ -76,6 +69,7 @@ struct TCPFabricTests {
             var isInOrder = true
             var seen = 0 as UInt64
             while seen < last {
+                fabric.poll()
                 seen = peerRegion.loadAcquiring(flag)
                 isInOrder = words.allSatisfy { peerRegion.loadAcquiring($0) >= seen } && isInOrder
             }
@@ -86,47 +80,47 @@ struct TCPFabricTests {
         #expect(isInOrder)
     }
 
-    /// The poller and the connection's thread take turns at the socket, also in the middle of a frame and during a hangup.
     @Test(
-        "Pushes arrive without a gap while a poller reads the socket, until the peer closes it",
+        "Pushes that were flushed before the end arrive, although the sender's thread serves no socket any more",
         arguments: FabricKind.streams)
-    func lentSocket(kind: FabricKind) async throws {
-        for round in 0..<100 {
-            let regions = try (0..<2).map { try SharedMemoryRegion(name: "lent-\($0)", size: regionSize) }
-            let memories = try kind.connect(regions[0], regions[1]).compactMap { $0 as? TCPMemory }
-            let start = try regions[0].allocate(1 << 15)
-            let words = stride(from: start, to: start + 1 << 15, by: 8)
-            for word in words { regions[0].region.storeReleasing(UInt64(word), at: word) }
-            let sender = memories[1]
-            let receiver = memories[0]
-            async let pushing: Void = onThread {
-                let link = sender.open(.polling, from: regions[0])
-                while !receiver.connections[FabricChannel.polling.number].inbox.isLent {
-                    link.flush(waking: true)
-                    usleep(100)
-                }
-                var rest = start..<start + 1 << 15
-                while !rest.isEmpty {
-                    link.push(rest.prefix(64 + round * 48))
-                    link.flush(waking: true)
-                    rest = rest.dropFirst(64 + round * 48)
-                }
-                // A hangup may cut the stream short, so every second round waits for the last word.
-                while round % 2 == 0, receiver.peerRegion.loadAcquiring(start + 1 << 15 - 8) == 0 { usleep(100) }
-                sender.close()
-            }
-            await onThread {
-                let link = receiver.open(.polling, from: regions[1])
-                link.flush(waking: true)
-                while receiver.isOpen {
-                    link.poll()
-                    sched_yield()
-                }
-            }
-            await pushing
-            let missing = Array(words).drop { receiver.peerRegion.loadAcquiring($0) == $0 }
-            let isPrefix = missing.allSatisfy { receiver.peerRegion.loadAcquiring($0) == 0 }
-            #expect(isPrefix && (missing.isEmpty || round % 2 == 1))
+    func lastWords(kind: FabricKind) throws {
+        let pair = try Pair(name: "last-words", kind)
+        let bulk = try pair.regions[0].allocate(1 << 16)
+        let sender = try #require(pair.memories[1] as? TCPMemory)
+        let link = sender.open(.polling, from: pair.regions[0])
+        var count = 0 as UInt64
+        while sender.waitingBytes == 0 {
+            count += 1
+            pair.regions[0].region.storeReleasing(count, at: bulk + 1 << 16 - 8)
+            link.push(bulk..<bulk + 1 << 16)
+            link.flush(waking: true)
+        }
+        sender.close()
+        let receiver = pair.fabric(1)
+        while receiver.life(of: Peer(0)) == .alive {
+            receiver.park(until: nil) { receiver.life(of: Peer(0)) != .alive }
+        }
+        while receiver.peerRegion(of: Peer(0)).loadAcquiring(bulk + 1 << 16 - 8) < count { receiver.poll() }
+    }
+
+    @Test("A peer that sends without a pause gets a bounded share of each turn")
+    func flood() throws {
+        let pair = try Pair(name: "flood", .tcp)
+        let bulk = try pair.regions[0].allocate(1 << 16)
+        let sender = pair.fabric(0)
+        let receiver = pair.fabric(1)
+        for count in 1...100 as ClosedRange<UInt64> {
+            sender.region.storeReleasing(count, at: bulk)
+            sender.push(bulk..<bulk + 1 << 16, to: PeerSet([Peer(1)]))
+            sender.flush(PeerSet([Peer(1)]))
+        }
+        var seen = 0 as UInt64
+        while seen < 100 {
+            sender.poll()
+            receiver.poll()
+            let next = receiver.peerRegion(of: Peer(0)).loadAcquiring(bulk)
+            #expect(next - seen <= 4)
+            seen = next
         }
     }
 
@@ -134,29 +128,13 @@ struct TCPFabricTests {
     func endWhenAPeerDoesNotReadForTooLong() throws {
         let region = try SharedMemoryRegion(name: "deaf", size: regionSize)
         let memory = try TCPMemory(size: regionSize, isCalled: false, waitingBytesMax: 1 << 20)
-        let group = MultiThreadedEventLoopGroup.singleton
-        let isAccepted = group.next().makePromise(of: (any Channel).self)
-        let server = try ServerBootstrap(group: group)
-            .childChannelOption(.autoRead, value: false)
-            .childChannelInitializer { socket in
-                isAccepted.succeed(socket)
-                return socket.eventLoop.makeSucceededVoidFuture()
-            }
-            .bind(host: "127.0.0.1", port: 0).wait()
-        let client = try ClientBootstrap(group: group)
-            .channelInitializer { socket in
-                socket.eventLoop.makeCompletedFuture {
-                    try memory.begin(.polling, on: socket, of: region)
-                }
-            }
-            .connect(to: #require(server.localAddress)).wait()
+        let ends = try StreamEnds()
+        try memory.begin(.polling, on: ends.caller(), of: region)
         let link = memory.open(.polling, from: region)
-        while client.isActive {
+        while memory.isOpen {
             link.push(0..<regionSize)
             link.flush(waking: false)
         }
-        // It may have found the end itself.
-        _ = try isAccepted.futureResult.wait().close().map { true }.recover { _ in true }.wait()
-        try server.close().wait()
+        withExtendedLifetime(ends) {}
     }
 }

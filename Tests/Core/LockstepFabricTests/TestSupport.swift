@@ -18,6 +18,10 @@ struct Pair: Sendable {
         }
         memories = try kind.connect(regions[0], regions[1])
         offset = try regions.map { try $0.allocate(8) }[0]
+        // The called node sends only after it has read the caller's greeting.
+        for channel in FabricChannel.all(pollers: pollers[1]) {
+            regions[1].existingSockets(of: channel)?.serve()
+        }
     }
 
     /// The fabric of one of them, for the thread that calls this.

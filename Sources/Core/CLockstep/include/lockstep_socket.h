@@ -39,7 +39,16 @@ int lockstep_ready_make(void);
 // Adds a descriptor to the set under `key`, or changes its entry. `events` has poll's flags; 0 removes the descriptor.
 int lockstep_ready_watch(int set, int descriptor, uint32_t events, uint64_t key);
 
-// Waits up to `timeout` milliseconds, -1 for ever. Stores the keys of the ready descriptors, and returns their number.
-int lockstep_ready_wait(int set, uint64_t *keys, int capacity, int timeout);
+// Waits up to `timeout` nanoseconds, for ever if that is negative. Stores the keys of the ready descriptors, and returns their number.
+int lockstep_ready_wait(int set, uint64_t *keys, int capacity, int64_t timeout);
+
+// Creates a counter that is readable from a write until the next read. Neither blocks.
+int lockstep_event_make(void);
+
+// Makes a counter readable.
+void lockstep_event_raise(int event);
+
+// Makes a counter unreadable.
+void lockstep_event_clear(int event);
 
 #endif

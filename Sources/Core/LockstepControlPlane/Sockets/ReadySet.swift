@@ -35,7 +35,8 @@ final class ReadySet {
         var count: Int32
         // Unlike `poll`, this wait fails after a SIGSTOP. The loop must read its peers before it finds them silent.
         repeat {
-            count = lockstep_ready_wait(descriptor.number, &keys, Int32(keys.count), milliseconds(until: deadline))
+            let limit = Int64(milliseconds(until: deadline)) * 1_000_000
+            count = lockstep_ready_wait(descriptor.number, &keys, Int32(keys.count), limit)
         } while count == -EINTR
         // A failing wait must not become a busy loop.
         if count < 0 { usleep(10_000) }

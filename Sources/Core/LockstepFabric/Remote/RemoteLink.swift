@@ -20,9 +20,8 @@ extension RemoteMemory {
 /// One channel's link to a peer whose memory is not shared: pushes are copied into the peer's copy of my region.
 ///
 /// A link keeps the guarantees of ``Fabric`` for one peer. All calls come from the thread that owns the channel. The
-/// link chooses how incoming data reaches the peer region: by hardware, a thread, or ``poll()``. Data that arrives after a
-/// waking ``flush(waking:)`` must wake the channel's thread: ``FabricWaker/wake()`` does that from any thread, and
-/// costs little if the thread is awake.
+/// link chooses how incoming data reaches the peer region: by hardware, by ``poll()``, or through the thread's ``FabricSockets``. Data that
+/// arrives after a waking ``flush(waking:)`` must wake the channel's thread, by a socket or by ``FabricWaker/wake()``.
 ///
 /// A broken link reports no error: pushes have no effect, nothing arrives any more, and the peer's silence decides.
 package protocol RemoteLink: AnyObject {

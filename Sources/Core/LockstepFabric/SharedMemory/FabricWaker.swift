@@ -4,6 +4,7 @@ import Synchronization
 package struct FabricWaker: Sendable {
     let parked: FutexWord
     let word: FutexWord
+    let channel: FabricChannel
     /// Keeps the words mapped.
     let region: SharedMemoryRegion
 
@@ -21,6 +22,6 @@ package struct FabricWaker: Sendable {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         guard parked.value != 0 else { return }
         word.raise()
-        word.wake()
+        if region.existingSockets(of: channel)?.wakeSleeper() != true { word.wake() }
     }
 }

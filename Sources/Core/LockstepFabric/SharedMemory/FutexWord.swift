@@ -55,6 +55,9 @@ struct WaitSet {
         for index in words.indices { expected[index] = words[index].value }
     }
 
+    /// True if no word has changed since ``expectWhatIsThere()``.
+    var isAsExpected: Bool { words.indices.allSatisfy { words[$0].value == expected[$0] } }
+
     /// Sleeps until one of the words is woken or differs from its expected value, or the deadline passes.
     func wait(until deadline: Int64?) {
         _ = lockstep_futex_wait_any(pointers, expected, UInt32(expected.count), deadline ?? -1)

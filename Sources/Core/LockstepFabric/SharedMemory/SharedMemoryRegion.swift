@@ -13,9 +13,13 @@ package final class SharedMemoryRegion: Sendable {
     package static let firstAllocation = SharedMemoryLayout.arenaOffset
     /// This node's number of pollers: a power of two up to ``PollerPartition/count``.
     package let pollers: Int
+    /// The sockets of each thread, by the number of its channel.
+    private let sockets = FabricChannel.all(pollers: PollerPartition.count).map { _ in LazySockets() }
     private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
     private let backedBytes = Atomic<Int>(0)
     private static let backedBytesOfAll = Atomic<Int>(0)
+
+    private final class LazySockets: Sendable { let reference = AtomicLazyReference<FabricSockets>() }
 
     /// The bytes that allocations in the regions of this process have backed with memory.
     package static var backedBytesOfProcess: Int { backedBytesOfAll.load(ordering: .relaxed) }
@@ -63,8 +67,22 @@ package final class SharedMemoryRegion: Sendable {
         return FabricWaker(
             parked: region.futexWord(channel.parkedOffset),
             word: region.futexWord(channel.ownWakeOffset),
+            channel: channel,
             region: self
         )
+    }
+
+    /// Returns the sockets of the thread that serves a channel. The first call for a thread creates them with `make`.
+    package func sockets(of channel: FabricChannel, make: () throws(FabricError) -> FabricSockets) throws(FabricError)
+        -> FabricSockets
+    {
+        if let existing = existingSockets(of: channel) { return existing }
+        return sockets[channel.thread(pollers: pollers).number].reference.storeIfNil(try make())
+    }
+
+    /// Returns the sockets of the thread that serves a channel; nil if that thread has never had a socket.
+    func existingSockets(of channel: FabricChannel) -> FabricSockets? {
+        sockets[channel.thread(pollers: pollers).number].reference.load()
     }
 
     /// Takes zeroed memory from the arena: its offset, aligned to 64 bytes.

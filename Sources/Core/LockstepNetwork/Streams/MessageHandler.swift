@@ -23,7 +23,6 @@ final class MessageHandler: ChannelInboundHandler {
     private let onProblem: (_ sentence: String) -> Void
     private let decoder: FrameDecoder
     private let messages: NIOSingleStepByteToMessageProcessor<FrameDecoder>
-    private var isPassingOn = false
     /// False while the thread that polls has too many unread bytes.
     private var mayRead = true
 
@@ -39,16 +38,12 @@ final class MessageHandler: ChannelInboundHandler {
         messages = NIOSingleStepByteToMessageProcessor(decoder)
     }
 
-    /// Forwards all further data to the next handler, which then decides when to read.
-    func passOn() { isPassingOn = true }
-
     func channelActive(context: ChannelHandlerContext) {
         context.fireChannelActive()
         context.read()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isPassingOn else { return context.fireChannelRead(data) }
         mayRead = true
         do {
             try messages.process(buffer: unwrapInboundIn(data), receive)
@@ -63,7 +58,7 @@ final class MessageHandler: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         context.fireChannelReadComplete()
-        if mayRead, !isPassingOn { context.read() }
+        if mayRead { context.read() }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

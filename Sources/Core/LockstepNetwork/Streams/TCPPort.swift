@@ -73,7 +73,7 @@ final class TCPPort: StreamPort {
             }
             silence.cancel()
             socket.purpose = purpose
-            if let limit = limits.limit(for: purpose) { channel.enforce(limit) }
+            socket.enforce(limits.limit(for: purpose), on: channel)
             return take(IncomingStream(socket: socket, purpose: purpose))
         } onProblem: {
             refusals.note("The \(whom) \($0)")

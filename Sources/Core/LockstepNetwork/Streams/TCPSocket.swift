@@ -1,3 +1,4 @@
+import CLockstep
 import DequeModule
 import Glibc
 import LockstepControlPlane
@@ -33,9 +34,28 @@ final class TCPSocket: StreamSocket {
         /// The names that the other side has shown a certificate for; nil if it has shown none.
         var names: Set<String>?
         var purpose: StreamPurpose?
-        /// The closure that takes the connection over from this socket.
-        var successor: (@Sendable (any Channel) -> Void)?
+        /// The time limit of the connection; nil if it has none.
+        var limit: StreamLimit?
+        /// The channel of the fabric that takes the connection over from this socket.
+        var successor: Successor?
     }
+
+    private struct Successor {
+        let memory: TCPMemory
+        let channel: FabricChannel
+        let own: SharedMemoryRegion
+        /// It leaves after the handover, so that SwiftNIO cannot read the frames with which the peer answers.
+        let lastMessage: [UInt8]?
+    }
+
+    /// The connection of the fabric that a socket has become. It outlives the socket.
+    final class Handover: Sendable {
+        fileprivate let connection = Mutex<TCPConnection?>(nil)
+
+        func abort() { connection.withLock { $0.take() }?.abort() }
+    }
+
+    let handover = Handover()
 
     private let state = Mutex(State())
     /// Readable as long as there is data to receive.
@@ -84,7 +104,7 @@ final class TCPSocket: StreamSocket {
                 state.wantsRoom = true
                 return -EAGAIN
             }
-            Self.add(bytes, to: &state)
+            state.outboxBytes += Self.write(bytes, to: &state.outbox)
             beginSending(&state)
             return 0
         }
@@ -117,14 +137,7 @@ final class TCPSocket: StreamSocket {
             preconditionFailure("a socket's memory must be of its own network")
         }
         state.withLock { state in
-            state.successor = { socket in
-                do {
-                    try memory.begin(channel, on: socket, of: own)
-                } catch {
-                    memory.close()
-                }
-            }
-            if let message { Self.add(message, to: &state) }
+            state.successor = Successor(memory: memory, channel: channel, own: own, lastMessage: message)
             guard let channel = state.channel else { return }
             channel.eventLoop.execute { [self] in handOver(channel) }
         }
@@ -132,9 +145,10 @@ final class TCPSocket: StreamSocket {
 
     // MARK: - Sending, on the connection's thread
 
-    private static func add(_ message: [UInt8], to state: inout State) {
-        state.outboxBytes += state.outbox.writeInteger(UInt32(message.count), endianness: .little)
-        state.outboxBytes += state.outbox.writeBytes(message)
+    /// Appends a message after its length, and returns the number of bytes.
+    @discardableResult
+    private static func write(_ message: [UInt8], to bytes: inout ByteBuffer) -> Int {
+        bytes.writeInteger(UInt32(message.count), endianness: .little) + bytes.writeBytes(message)
     }
 
     private func beginSending(_ state: inout State) {
@@ -174,6 +188,12 @@ final class TCPSocket: StreamSocket {
 
     /// Records the names that the other side has shown a certificate for.
     func note(names: Set<String>) { state.withLock { $0.names = names } }
+
+    /// Gives the connection its time limit.
+    func enforce(_ limit: StreamLimit?, on channel: any Channel) {
+        state.withLock { $0.limit = limit }
+        if let limit { channel.enforce(limit) }
+    }
 
     /// Records a channel that tries to connect.
     func noteAttempt(on channel: any Channel) { state.withLock { $0.attempts.append(channel) } }
@@ -215,19 +235,30 @@ final class TCPSocket: StreamSocket {
         }
     }
 
+    /// Takes the socket from SwiftNIO. The peer has answered all earlier messages, and sends nothing before the last message.
     private func handOver(_ channel: any Channel) {
-        let successor = state.withLock { state in
-            defer {
-                state.successor = nil
-                state.channel = nil
-            }
-            return state.successor
+        let (successor, limit) = state.withLock { state in
+            state.channel = nil
+            return (state.successor.take(), state.limit)
         }
         guard let successor else { return }
-        // Only a closed channel has lost its handler, and then no input is left to pass on.
-        try? channel.pipeline.syncOperations.handler(type: MessageHandler.self).passOn()
-        successor(channel)
-        let rest = takeOutbox()
-        if rest.readableBytes > 0 { channel.writeAndFlush(rest, promise: nil) }
+        let connection = successor.memory.connections[successor.channel.number]
+        handover.connection.withLock { $0 = connection }
+        // This thread still moves the bytes of the mesh and of clients.
+        _ = lockstep_slice(TimeSlice.ofMovers)
+        do {
+            let socket = try DirectSocket(taking: channel)
+            if let message = successor.lastMessage {
+                var bytes = ByteBuffer()
+                Self.write(message, to: &bytes)
+                socket.send(&bytes)
+            }
+            try successor.memory.begin(successor.channel, on: socket, of: successor.own)
+            if let limit { ProgressWatch(connection, limit, on: channel.eventLoop) }
+        } catch {
+            channel.close(promise: nil)
+            successor.memory.close()
+            successor.own.waker(of: .membership).wake()
+        }
     }
 }

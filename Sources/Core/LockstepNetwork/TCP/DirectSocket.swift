@@ -1,87 +1,121 @@
 import Glibc
+import LockstepControlPlane
 import LockstepFabric
 import NIOCore
 
-/// A duplicate descriptor of a connection's socket, for a thread that is not the connection's. It must be released when
-/// the connection ends, or it would keep the socket open.
+/// A connected socket that SwiftNIO has handed over for good, with its TLS session. It never blocks.
 ///
-/// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write. With TLS, the calling thread
-/// also encrypts and decrypts.
-final class DirectSocket: Sendable {
-    private let number: Int32
-    #if TLS
-        private let tls: TLSSession?
-    #endif
+/// The thread that uses the socket reads, writes, encrypts and decrypts itself, because waking a second thread takes longer than a
+/// small packet does. The socket is not thread-safe.
+final class DirectSocket {
+    /// The result of an attempt to read.
+    enum Arrival {
+        /// The socket has no further bytes now.
+        case all
+        /// More bytes may be waiting.
+        case part
+        /// The peer has closed its end, or the connection has failed.
+        case end
+    }
+
     /// The flags that keep a call from blocking or raising a signal.
     private static let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
-    /// `POLLRDHUP`, which Glibc does not export to Swift.
-    private static let peerHangup: Int16 = 0x2000
+    /// The largest capacity of an empty buffer that is kept: fresh memory costs more than the copy into it.
+    private static let keptBytesMax = 4 << 20
 
-    /// Nil if the connection has no socket, or no descriptors are free.
-    init?(of channel: any Channel) {
-        // Without a direct socket, the connection goes through its channel.
-        let copy = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
-            fcntl($0, F_DUPFD_CLOEXEC, 0)
+    let descriptor: Descriptor
+    #if TLS
+        var tls: TLSSession?
+    #endif
+    /// The bytes for which the socket has had no room, encrypted.
+    private var unsent = ByteBuffer()
+
+    init(_ descriptor: Descriptor) { self.descriptor = descriptor }
+
+    /// Takes the socket of a channel, and closes the channel without telling the peer. Call it on the channel's thread, when the
+    /// channel has written all its bytes.
+    convenience init(taking channel: any Channel) throws {
+        let operations = channel.pipeline.syncOperations
+        let copy = try operations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { socket in
+            let copy = fcntl(socket, F_DUPFD_CLOEXEC, 0)
+            guard copy >= 0 else { throw IOError(errnoCode: errno, reason: "fcntl") }
+            return copy
         }
-        guard let copy, copy >= 0 else { return nil }
-        number = copy
+        guard let copy else { throw ChannelError.operationUnsupported }
+        self.init(Descriptor(owning: copy))
         #if TLS
             tls = channel.pipeline.tlsSession
+            // The handler itself would end the session.
+            if tls != nil {
+                try operations.context(handlerType: TLSHandler.self).close(promise: nil)
+                return
+            }
         #endif
+        channel.close(promise: nil)
     }
 
-    deinit { Glibc.close(number) }
+    var unsentBytes: Int { unsent.readableBytes }
 
-    /// Writes as many bytes as fit. Errors are left for the connection's own thread to detect.
-    ///
-    /// - Returns: False if the connection's thread must write the rest of the buffer, even if that is empty.
-    func write(_ bytes: inout ByteBuffer) -> Bool {
+    // MARK: - Writing
+
+    /// Writes bytes after the earlier bytes, and empties the buffer. The bytes that find no room wait for ``flush()``.
+    func send(_ bytes: inout ByteBuffer) {
+        defer { bytes.clear() }
         #if TLS
-            if let tls { return tls.send(&bytes, by: writeUnchanged) }
+            if var ciphertext = tls?.take(after: { $0.encrypt(bytes) }).ciphertext { return sendUnchanged(&ciphertext) }
+            // A session that has ended encrypts nothing, and the next read reports its end.
+            if tls != nil { return }
         #endif
-        writeUnchanged(&bytes)
-        return bytes.readableBytes == 0
+        sendUnchanged(&bytes)
     }
 
-    private func writeUnchanged(_ bytes: inout ByteBuffer) {
-        bytes.readWithUnsafeReadableBytes {
-            max(0, Glibc.send(number, $0.baseAddress, $0.count, Self.flags))
+    private func sendUnchanged(_ bytes: inout ByteBuffer) {
+        guard unsent.readableBytes == 0 else {
+            if unsent.readerIndex > unsent.readableBytes { unsent.discardReadBytes() }
+            unsent.writeBuffer(&bytes)
+            return
         }
+        Self.write(&bytes, to: descriptor)
+        if bytes.readableBytes > 0 { swap(&bytes, &unsent) }
     }
 
-    /// Replaces the buffer's contents with bytes that have arrived, and returns the number taken from the socket.
-    func read(_ bytes: inout ByteBuffer, upTo limit: Int) -> Int {
+    /// Writes as many of the waiting bytes as fit.
+    func flush() {
+        guard unsent.readableBytes > 0 else { return }
+        Self.write(&unsent, to: descriptor)
+        if unsent.readableBytes == 0, unsent.capacity > Self.keptBytesMax { unsent = ByteBuffer() }
+    }
+
+    /// An error counts as a lack of room, so no byte is ever skipped. The next read reports a connection that has failed.
+    private static func write(_ bytes: inout ByteBuffer, to socket: Descriptor) {
+        bytes.readWithUnsafeReadableBytes { max(0, Glibc.send(socket.number, $0.baseAddress, $0.count, flags)) }
+    }
+
+    /// Tells the peer that no more bytes follow.
+    func closeOutput() { shutdown(descriptor.number, Int32(SHUT_WR)) }
+
+    // MARK: - Reading
+
+    /// Replaces the contents of a buffer with the plaintext of up to `limit` bytes that have arrived.
+    func read(into bytes: inout ByteBuffer, upTo limit: Int) -> Arrival {
         bytes.clear()
-        let count = bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) {
-            max(0, recv(number, $0.baseAddress, limit, Self.flags))
+        var arrival = Arrival.all
+        bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) { room in
+            let count = recv(descriptor.number, room.baseAddress, limit, Self.flags)
+            if count == 0 || count < 0 && errno != EAGAIN && errno != EINTR { arrival = .end }
+            if count == limit { arrival = .part }
+            return max(0, count)
         }
         #if TLS
-            tls?.decrypt(&bytes)
+            if let tls, bytes.readableBytes > 0 {
+                var output = tls.take { $0.decrypt(bytes) }
+                bytes.clear()
+                if var plaintext = output.plaintext.take() { bytes.writeBuffer(&plaintext) }
+                if var answer = output.ciphertext.take() { sendUnchanged(&answer) }
+                if !tls.isOpen { return .end }
+            }
         #endif
-        return count
-    }
-
-    /// False once a read has ended the TLS session.
-    var isOpen: Bool {
-        #if TLS
-            tls?.isOpen ?? true
-        #else
-            true
-        #endif
-    }
-
-    enum Readiness {
-        case empty, readable
-        /// The peer has closed its end, or the connection has failed. Bytes may still be readable.
-        case hungUp
-    }
-
-    var readiness: Readiness {
-        var entry = pollfd(fd: number, events: Int16(POLLIN) | Self.peerHangup, revents: 0)
-        while poll(&entry, 1, 0) < 0 {
-            guard errno == EINTR else { return .hungUp }
-        }
-        return entry.revents == 0 ? .empty : entry.revents == POLLIN ? .readable : .hungUp
+        return arrival
     }
 }
 

@@ -1,193 +1,162 @@
+import LockstepControlPlane
 import LockstepFabric
 import NIOCore
+import NIOPosix
 import Synchronization
 
-/// One connection of the fabric, to one peer and for one channel: it sends a thread's pushes.
-final class TCPConnection: Sendable {
-    /// The most bytes that wait for a peer that does not read; then the connection ends.
-    private let waitingBytesMax: Int
+/// One connection of the fabric, to one peer and for one channel. The channel's thread sends its pushes, and stores the peer's pushes.
+final class TCPConnection: WatchedSocket, Sendable {
+    /// The most reads in one turn, so that a busy peer delays the thread's other work only briefly.
+    private static let readsPerTurn = 4
     /// The time allowed for flushed data to leave when the connection closes.
     private static let lastWordsMax = TimeAmount.seconds(1)
-    private let isCalled: Bool
-    /// The most bytes that the calling thread writes itself; more are left to the connection's thread.
-    private static let directMax = 16 << 10
-    private let state: Mutex<State>
+    /// The time between two turns of a closing connection, whose own thread may have ended.
+    private static let closingPause = TimeAmount.milliseconds(5)
 
-    fileprivate struct State {
-        var channel: (any Channel)?
-        /// The buffers that are flushed but not yet given to the socket.
-        var waiting: [ByteBuffer] = []
-        var waitingBytes = 0
-        /// Sent buffers that can be filled again: fresh memory costs more than the copy into it.
-        var spare: [ByteBuffer] = []
-        var isSending = false
-        /// False until the other side is known to listen for frames.
-        var maySend: Bool
-        /// The socket for direct writes when no bytes are queued.
-        var direct: DirectSocket?
-        var isFenced = false
-        var isClosed = false
+    /// The threads that use a connection.
+    struct Users: Sendable {
+        /// The sockets of the channel's thread.
+        let sockets: FabricSockets
+        /// Wakes the channel's thread.
+        let waker: FabricWaker
+        /// Called once, when the connection has ended.
+        let onEnd: @Sendable () -> Void
     }
 
-    let inbox: TCPInbox
+    private struct State {
+        /// Nil before the connection has begun, and after its end.
+        var socket: DirectSocket?
+        var users: Users?
+        var inbox: TCPInbox
+        var received = ByteBuffer()
+        /// The flushed bytes that wait until the other side is known to read frames; nil from then on.
+        var early: ByteBuffer? = ByteBuffer()
+        var wantsRoom = false
+        var isClosed = false
+
+        var waitingBytes: Int { early?.readableBytes ?? socket?.unsentBytes ?? 0 }
+    }
+
+    /// The most bytes that wait for a peer that does not read; then the connection ends.
+    private let waitingBytesMax: Int
+    private let isCalled: Bool
+    private let state: Mutex<State>
 
     /// - Parameter isCalled: True at the side that must hear from the other first.
-    init(_ inbox: TCPInbox, isCalled: Bool, waitingBytesMax: Int) {
-        self.inbox = inbox
+    init(_ inbox: sending TCPInbox, isCalled: Bool, waitingBytesMax: Int) {
         self.isCalled = isCalled
         self.waitingBytesMax = waitingBytesMax
-        state = Mutex(State(maySend: !isCalled))
+        state = Mutex(State(inbox: inbox))
     }
 
     var isOpen: Bool { state.withLock { !$0.isClosed } }
 
     var waitingBytes: Int { state.withLock { $0.waitingBytes } }
 
-    /// The socket, unless the connection's thread writes to it: SwiftNIO reads unasked after a write has failed.
-    var idleSocket: DirectSocket? { state.withLock { $0.isSending ? nil : $0.direct } }
+    /// Starts using an established connection, unless this connection was closed before.
+    func begin(on socket: sending DirectSocket, _ users: Users) throws(FabricError) {
+        let handed = Mutex<DirectSocket?>(socket)
+        try state.withLock { state throws(FabricError) in
+            guard !state.isClosed, let socket = handed.withLock({ $0.take() }) else { return }
+            try users.sockets.add(socket.descriptor.number) { self.serve() }
+            state.socket = socket
+            state.users = users
+            guard !isCalled else { return }
+            // An empty frame tells the other side that this side reads frames.
+            state.early?.writeInteger(TCPFrame.head(of: 0..<0), endianness: .little)
+            sendEarlyBytes(&state)
+        }
+        change { _ in true }
+        users.waker.wake()
+    }
 
-    // MARK: - Sending
+    /// Runs an operation, and lets the thread wait for room if bytes are left. The connection ends if the operation returns false.
+    private func change(_ operation: (inout State) -> Bool) {
+        let isIntact = state.withLock { state in
+            guard operation(&state), state.waitingBytes <= waitingBytesMax else { return false }
+            let wantsRoom = (state.socket?.unsentBytes ?? 0) > 0
+            guard wantsRoom != state.wantsRoom, let number = state.socket?.descriptor.number else { return true }
+            state.wantsRoom = wantsRoom
+            // The end of the connection reports the error.
+            return (try? state.users?.sockets.watch(number, forRoom: wantsRoom)) != nil
+        }
+        if !isIntact { abort() }
+    }
 
-    /// Queues the bytes, and replaces them with an empty buffer. Queued bytes leave together once earlier ones have.
+    // MARK: - The channel's thread
+
+    /// Sends the bytes after the earlier bytes, and empties the buffer.
     func send(_ bytes: inout ByteBuffer) {
-        let (channel, isTooMuch): ((any Channel)?, Bool) = state.withLock { state in
-            guard !state.isFenced, !state.isClosed else {
-                bytes.clear()
-                return (nil, false)
+        defer { bytes.clear() }
+        change { state in
+            guard !state.inbox.isFenced, !state.isClosed else { return true }
+            if state.early == nil { state.socket?.send(&bytes) } else { state.early?.writeBuffer(&bytes) }
+            return true
+        }
+    }
+
+    /// Stores the frames that have arrived, and sends the bytes that have waited for room.
+    private func serve() {
+        change { state in
+            for _ in 0..<Self.readsPerTurn {
+                var bytes = exchange(&state.received, with: ByteBuffer())
+                defer { state.received = bytes }
+                guard let arrival = state.socket?.read(into: &bytes, upTo: TCPFrame.readMax) else { break }
+                if bytes.readableBytes > 0 { sendEarlyBytes(&state) }
+                guard state.inbox.store(&bytes), arrival != .end else { return false }
+                if arrival == .all { break }
             }
-            if bytes.readableBytes <= Self.directMax, state.sendNow(&bytes) { return (nil, false) }
-            state.take(&bytes)
-            return (state.begin(), state.waitingBytes > waitingBytesMax)
-        }
-        if isTooMuch {
-            state.withLock { _ = $0.giveAll() }
-            close()
-        } else if let channel {
-            channel.eventLoop.execute { [self] in sendWaiting(on: channel) }
+            state.socket?.flush()
+            return true
         }
     }
 
-    /// Writes the queued buffers. Call it on the connection's thread.
-    private func sendWaiting(on channel: any Channel) {
-        let (buffers, isClosed) = state.withLock { state in
-            if state.waiting.isEmpty { state.isSending = false }
-            return (state.giveAll(), state.isClosed)
-        }
-        guard let last = buffers.last else {
-            if isClosed { Self.finish(channel) }
-            return
-        }
-        for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
-        channel.writeAndFlush(last).whenSuccess { [self] in
-            state.withLock { state in
-                state.reuse(buffers)
-                // All earlier writes have been sent by now.
-                if !state.isClosed, state.direct == nil { state.direct = DirectSocket(of: channel) }
-            }
-            // Not called here: a write that completes at once would recurse, and overflow the stack.
-            channel.eventLoop.execute { self.sendWaiting(on: channel) }
-        }
+    private func sendEarlyBytes(_ state: inout State) {
+        if var early = state.early.take(), early.readableBytes > 0 { state.socket?.send(&early) }
     }
 
-    // MARK: - The connection's thread
-
-    /// Starts using the established connection.
-    func begin(on channel: any Channel) {
-        let isLate = state.withLock { state in
-            state.channel = channel
-            return state.isClosed
-        }
-        if isLate { return channel.close(promise: nil) }
-        // Tell the other side that this one is listening.
-        var greeting = ByteBuffer(integer: TCPFrame.wake, endianness: .little)
-        if !isCalled { send(&greeting) }
-    }
-
-    /// Records that the other side listens, and sends the queued bytes.
-    func noteHeard() {
-        let channel = state.withLock { state in
-            state.maySend = true
-            return state.begin()
-        }
-        if let channel { sendWaiting(on: channel) }
-    }
+    /// Fences the connection: after this returns, nothing more arrives, and nothing leaves that was not flushed before.
+    func fence() { state.withLock { $0.inbox.isFenced = true } }
 
     // MARK: - The end
 
-    /// Fences the connection: after this returns, nothing more arrives, and nothing leaves that was not flushed before.
-    func fence() {
-        inbox.fence()
-        state.withLock { $0.isFenced = true }
-    }
-
     /// Ends the connection. Flushed data is still sent, and the peer's data received, if that happens soon.
     func close() {
-        let (channel, isSending): ((any Channel)?, Bool) = state.withLock { state in
-            guard !state.isClosed else { return (nil, false) }
+        guard state.withLock({ !exchange(&$0.isClosed, with: true) }) else { return }
+        finish(by: .now() + Self.lastWordsMax)
+    }
+
+    /// Sends the last bytes, and waits for the peer to close. Closing first would drop data that the peer has not read yet.
+    private func finish(by deadline: NIODeadline) {
+        serve()
+        let users: Users? = state.withLock { state in
+            if state.waitingBytes == 0 { state.socket?.closeOutput() }
+            return state.users
+        }
+        guard let users else { return }
+        users.waker.wake()
+        guard .now() < deadline else { return abort() }
+        MultiThreadedEventLoopGroup.singleton.any().scheduleTask(in: Self.closingPause) { self.finish(by: deadline) }
+    }
+
+    /// Ends the connection at once.
+    func abort() {
+        let users: Users? = state.withLock { state in
+            if let number = state.socket?.descriptor.number { state.users?.sockets.remove(number) }
             state.isClosed = true
-            state.direct = nil
-            return (state.channel, state.isSending)
+            state.socket = nil
+            state.early = nil
+            state.received = ByteBuffer()
+            return state.users.take()
         }
-        guard let channel else { return }
-        if !isSending { Self.finish(channel) }
-        channel.eventLoop.scheduleTask(in: Self.lastWordsMax) { channel.close(promise: nil) }
+        users?.waker.wake()
+        users?.onEnd()
     }
 
-    /// Closes the sending direction. The peer closes then; closing first would drop data that it has not read yet.
-    private static func finish(_ channel: any Channel) { channel.close(mode: .output, promise: nil) }
-}
-
-extension TCPConnection.State {
-    /// The most buffers that are kept for reuse.
-    private static let spareMax = 4
-    /// The largest capacity of a buffer that is kept for reuse.
-    private static let spareBytesMax = 4 << 20
-    /// The size up to which data is copied to the end of the queued bytes.
-    private static let smallMax = 4 << 10
-
-    /// Returns the channel on which to start sending; nil if sending need not or cannot start.
-    fileprivate mutating func begin() -> (any Channel)? {
-        guard maySend, !isSending, !waiting.isEmpty, let channel else { return nil }
-        isSending = true
-        return channel
-    }
-
-    /// Sends bytes on the calling thread, if that is allowed and there is room; some may be left.
-    fileprivate func sendNow(_ bytes: inout ByteBuffer) -> Bool {
-        guard let direct, !isSending, waiting.isEmpty, direct.write(&bytes) else { return false }
-        bytes.clear()
-        return true
-    }
-
-    /// Queues the bytes, and leaves an empty buffer in their place.
-    fileprivate mutating func take(_ bytes: inout ByteBuffer) {
-        waitingBytes += bytes.readableBytes
-        if !waiting.isEmpty, bytes.readableBytes <= Self.smallMax {
-            waiting[waiting.count - 1].writeBuffer(&bytes)
-            bytes.clear()
-        } else {
-            waiting.append(bytes)
-            bytes = spare.popLast() ?? ByteBuffer()
-        }
-    }
-
-    /// Removes and returns all queued buffers.
-    fileprivate mutating func giveAll() -> [ByteBuffer] {
-        defer {
-            waiting = []
-            waitingBytes = 0
-        }
-        return waiting
-    }
-
-    /// Takes back buffers whose bytes have left.
-    fileprivate mutating func reuse(_ buffers: consuming [ByteBuffer]) {
-        while spare.count < Self.spareMax, var buffer = buffers.popLast() {
-            guard buffer.capacity <= Self.spareBytesMax else { continue }
-            // Not `clear()`, which allocates new memory while the storage has another reference.
-            buffer.moveReaderIndex(to: 0)
-            buffer.moveWriterIndex(to: 0)
-            spare.append(buffer)
+    func withSocket(_ call: (Int32) -> Int32) -> Bool {
+        state.withLock { state in
+            guard let number = state.socket?.descriptor.number else { return false }
+            return call(number) == 0
         }
     }
 }

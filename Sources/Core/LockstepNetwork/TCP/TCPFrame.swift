@@ -1,7 +1,5 @@
 /// The unit sent on a fabric connection: a head of one little-endian word, then the bytes for the receiver's copy of the sender's region.
 /// The head has the number of bytes in its upper 24 bits and their offset in the lower 40.
-///
-/// A frame without bytes asks the receiver to wake its thread, after all earlier frames.
 enum TCPFrame {
     static let headSize = 8
     /// Longer pushes are several frames.
@@ -9,8 +7,6 @@ enum TCPFrame {
     /// The limit of bytes per read: they are still in the core's own cache when they are put into the peer region. (Three
     /// members on two cores, 10 KB messages: a fifth more throughput than with reads four times as large.)
     static let readMax = 1 << 16
-    /// The head of a frame that wakes the receiver's thread.
-    static let wake: UInt64 = 0
 
     private static let offsetBits = 40
 

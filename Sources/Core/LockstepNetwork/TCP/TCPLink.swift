@@ -8,7 +8,6 @@ final class TCPLink: RemoteLink {
     private let memory: TCPMemory
     private let connection: TCPConnection
     private var gathered = ByteBuffer()
-    private var received = ByteBuffer()
 
     init(_ region: Region, _ channel: FabricChannel, of memory: TCPMemory, _ connection: TCPConnection) {
         self.region = region
@@ -19,8 +18,8 @@ final class TCPLink: RemoteLink {
 
     deinit { close() }
 
-    /// One core for the connection's thread, and one for the kernel's network code or a sender on this host. On two
-    /// cores, a spinning poller makes an awaited update take about half as long again.
+    /// One core for the kernel's network code, and one for a sender on this host. On two cores, a spinning poller makes an awaited
+    /// update take about half as long again.
     var coresToReceive: Int { 2 }
 
     func push(_ range: Range<Int>) {
@@ -34,24 +33,15 @@ final class TCPLink: RemoteLink {
         }
     }
 
+    /// Every packet wakes the peer's thread.
     func flush(waking isWaking: Bool) {
-        if isWaking { gathered.writeInteger(TCPFrame.wake, endianness: .little) }
         if gathered.readableBytes > 0 { connection.send(&gathered) }
     }
 
-    /// Reads the socket while it is lent to this thread.
-    func poll() {
-        let inbox = connection.inbox
-        guard inbox.isLent else { return }
-        if let socket = connection.idleSocket, inbox.receive(from: socket, through: &received) { return }
-        inbox.endLoan()
-    }
+    /// Does nothing, because the thread's ``FabricSockets`` serve the connection.
+    func poll() {}
 
-    /// Returns true: the connection's thread checks whether this one sleeps after it has stored the received data.
-    func prepareToPark() -> Bool {
-        connection.inbox.endLoan()
-        return true
-    }
+    func prepareToPark() -> Bool { true }
 
     /// The connection itself stays as long as the peer's other channel needs it.
     func close() {

@@ -1,7 +1,5 @@
-import CLockstep
 import LockstepControlPlane
 import LockstepFabric
-import NIOCore
 import Synchronization
 
 /// The memory of a peer that is connected over TCP, by a connection for each channel.
@@ -38,24 +36,19 @@ package final class TCPMemory: StreamMemory {
         close()
     }
 
-    /// Gives a connection its socket. From then on it receives only frames. Call it on the socket's thread.
+    /// Gives a connection its socket, on which only frames follow.
     ///
-    /// - Parameter own: The region of this node, whose thread is woken.
-    package func begin(_ channel: FabricChannel, on socket: any Channel, of own: SharedMemoryRegion) throws {
-        let connection = connections[channel.number]
-        _ = lockstep_slice(TimeSlice.ofMovers)
-        // A busy peer sends much at once.
-        try socket.syncOptions?.setOption(
-            .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: TCPFrame.readMax))
-        let mayLend = channel != .membership
-        let receiver = TCPReceiver(connection, own.waker(of: channel), mayLend: mayLend) { [weak self] in
+    /// - Parameter own: The region of this node, whose thread serves the socket.
+    func begin(_ channel: FabricChannel, on socket: sending DirectSocket, of own: SharedMemoryRegion) throws {
+        let sockets = try own.sockets(of: channel) { () throws(FabricError) in
+            try FabricSockets { body in (try? BlockingThread(name: "lockstep-relay", run: body)) != nil }
+        }
+        let users = TCPConnection.Users(sockets: sockets, waker: own.waker(of: channel)) { [weak self] in
             self?.close()
             // Wake the membership thread, so that it learns of the loss before the failure timeout.
             own.waker(of: .membership).wake()
         }
-        try socket.pipeline.syncOperations.addHandler(receiver)
-        try socket.syncOptions?.setOption(.autoRead, value: true)
-        connection.begin(on: socket)
+        try connections[channel.number].begin(on: socket, users)
     }
 
     package func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink {

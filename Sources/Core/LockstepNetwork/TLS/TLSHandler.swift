@@ -56,9 +56,7 @@
                 if promise != nil { context.write(wrapOutboundOut(ByteBuffer()), promise: promise) }
                 return
             }
-            let written = context.write(wrapOutboundOut(ciphertext))
-            written.whenComplete { [session] _ in session.noteWritten() }
-            written.cascade(to: promise)
+            context.write(wrapOutboundOut(ciphertext), promise: promise)
         }
     }
 

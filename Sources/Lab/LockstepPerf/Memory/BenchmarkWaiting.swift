@@ -7,6 +7,7 @@ extension BenchmarkWords {
     /// Polls a condition, and yields now and then so that other members can run when processors are few.
     func look(until isSo: () -> Bool) {
         while true {
+            fabric.poll()
             for _ in 0..<Self.looksPerYield where isSo() { return }
             sched_yield()
         }
@@ -18,6 +19,7 @@ extension BenchmarkWords {
     /// members, and sleeping at once halves the rate.
     func yieldThenSleep(until isSo: () -> Bool) {
         for _ in 0..<Self.yieldsBeforeSleep {
+            fabric.poll()
             if isSo() { return }
             sched_yield()
         }

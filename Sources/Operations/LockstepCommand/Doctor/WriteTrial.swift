@@ -134,6 +134,7 @@ struct WriteTrial {
         let looksPerYield = 256
         let deadline = lockstep_monotonic_ns() + timeout
         while lockstep_monotonic_ns() < deadline {
+            fabric.poll()
             for _ in 0..<looksPerYield where isDone() { return }
             fabric.flush(PeerSet([peer]))
             sched_yield()

@@ -198,6 +198,8 @@ public actor Membership {
         let hasRunJobs = thread.runJobs()
         if ending == nil { sweepDeparted(at: now()) }
         guard ending == nil else { return true }
+        // After the jobs, which may take long: a heartbeat that waits in a socket must not count as silence.
+        fabric.poll()
         noteDeaths()
         noteStarved()
         exchangeStalls()
