@@ -44,6 +44,8 @@ package final class TCPNetwork: StreamNetwork {
         limits: StreamLimits, filter: ConnectionFilter?
     ) throws(RendezvousError) -> any StreamSocket {
         let socket = try TCPSocket()
+        socket.purpose = purpose
+        socket.takeOverIfOfClient()
         _ = socket.send([purpose.rawValue], numbers: [])
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         ClientBootstrap(group: loop)

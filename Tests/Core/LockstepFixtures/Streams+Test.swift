@@ -12,9 +12,12 @@ extension StreamCaller {
 
 extension StreamEndpoint {
     /// The next connection that comes in.
-    func takeVisitor() async throws -> any StreamSocket {
+    func takeVisitor() async throws -> any StreamSocket { try await take(from: visitors) }
+
+    /// The next connection that comes into one of the endpoint's queues.
+    func take(from queue: StreamQueue) async throws -> any StreamSocket {
         while true {
-            if let stream = visitors.takeAll().first { return stream.socket }
+            if let stream = queue.takeAll().first { return stream.socket }
             try await Task.sleep(for: .milliseconds(1))
         }
     }

@@ -95,6 +95,26 @@ public final class ConnectionBudget: Sendable {
         for stranger in evicted { stranger.close(promise: nil) }
     }
 
+    /// The descriptors of a known connection that outlives its channel. They count until the share is released.
+    final class Share: Sendable {
+        private let budget: ConnectionBudget
+        private let descriptors: Int
+
+        fileprivate init(of budget: ConnectionBudget, descriptors: Int) {
+            self.budget = budget
+            self.descriptors = descriptors
+            budget.state.withLock { $0.descriptors[.known, default: 0] += descriptors }
+        }
+
+        deinit { budget.state.withLock { $0.descriptors[.known, default: 0] -= descriptors } }
+    }
+
+    /// Returns a share as large as that of a channel; nil if the budget does not count the channel.
+    func share(of channel: any Channel) -> Share? {
+        let descriptors = state.withLock { $0.entries[ObjectIdentifier(channel)]?.descriptors }
+        return descriptors.map { Share(of: self, descriptors: $0) }
+    }
+
     /// Notes that a connection has proved a secret. Returns false if there is no room for it, which a member always has.
     public func recognize(_ channel: any Channel, isMember: Bool = false) -> Bool {
         let size = size

@@ -23,6 +23,8 @@ final class MessageHandler: ChannelInboundHandler {
     private let onProblem: (_ sentence: String) -> Void
     private let decoder: FrameDecoder
     private let messages: NIOSingleStepByteToMessageProcessor<FrameDecoder>
+    /// True once a message has arrived. The peer has then accepted this side's certificate.
+    private var hasHeard = false
     /// False while the thread that polls has too many unread bytes.
     private var mayRead = true
 
@@ -58,6 +60,10 @@ final class MessageHandler: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         context.fireChannelReadComplete()
+        // Taking the socket closes the channel, which must not end the connection.
+        if hasHeard, messages.unprocessedBytes == 0, let owner = socket.take(), !owner.takeOver(context.channel) {
+            socket = owner
+        }
         if mayRead { context.read() }
     }
 
@@ -78,6 +84,7 @@ final class MessageHandler: ChannelInboundHandler {
             decoder.bytesMax = ControlLimit.messageBytesMax
             guard onPurpose(message) else { throw .refusedPurpose }
         } else {
+            hasHeard = true
             mayRead = socket?.take(message) ?? false
         }
     }

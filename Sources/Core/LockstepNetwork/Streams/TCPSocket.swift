@@ -8,10 +8,10 @@ import Synchronization
 
 /// One end of a connection between hosts, for a thread that polls. Each message follows its length, in 4 bytes,
 /// little-endian. Descriptors cannot be sent.
+///
+/// SwiftNIO's thread makes the connection and moves its bytes, also while the polling thread is busy. The threads at both ends of a client's
+/// connection never are, so they take that socket over once the key is proved (``DirectMessages``).
 final class TCPSocket: StreamSocket {
-    /// The time that the other side may take to read the last messages.
-    private static let lastWordsMax = TimeAmount.seconds(1)
-
     /// The socket itself, and the two ends of the pipe that wakes the polling thread.
     static let descriptorCount = 3
 
@@ -34,6 +34,11 @@ final class TCPSocket: StreamSocket {
         /// The names that the other side has shown a certificate for; nil if it has shown none.
         var names: Set<String>?
         var purpose: StreamPurpose?
+        /// True if the polling thread takes the socket over at the next opportunity.
+        var wantsDirect = false
+        var direct: DirectMessages?
+        /// Counts the socket that was taken over in the process's budget.
+        var share: ConnectionBudget.Share?
         /// The time limit of the connection; nil if it has none.
         var limit: StreamLimit?
         /// The channel of the fabric that takes the connection over from this socket.
@@ -48,11 +53,11 @@ final class TCPSocket: StreamSocket {
         let lastMessage: [UInt8]?
     }
 
-    /// The connection of the fabric that a socket has become. It outlives the socket.
+    /// The means to end a connection that SwiftNIO has handed over. It keeps no socket open.
     final class Handover: Sendable {
-        fileprivate let connection = Mutex<TCPConnection?>(nil)
+        fileprivate let end = Mutex<(@Sendable () -> Void)?>(nil)
 
-        func abort() { connection.withLock { $0.take() }?.abort() }
+        func abort() { end.withLock { $0.take() }?() }
     }
 
     let handover = Handover()
@@ -66,9 +71,12 @@ final class TCPSocket: StreamSocket {
     // A pending write retains the socket until it is sent. The peer closes when it has read the data: closing first
     // would drop the unread part.
     deinit {
+        if let direct = state.withLock({ $0.direct.take() }) {
+            DirectMessages.finish(direct, by: .now() + DirectSocket.lastWordsMax)
+        }
         guard let channel = state.withLock(\.channel) else { return }
         channel.close(mode: .output, promise: nil)
-        channel.eventLoop.scheduleTask(in: Self.lastWordsMax) { channel.close(promise: nil) }
+        channel.eventLoop.scheduleTask(in: DirectSocket.lastWordsMax) { channel.close(promise: nil) }
     }
 
     // MARK: - For the thread that polls
@@ -81,10 +89,15 @@ final class TCPSocket: StreamSocket {
 
     func recognize() -> Bool {
         guard let channel = state.withLock(\.channel) else { return true }
-        return ConnectionBudget.shared.recognize(channel, isMember: purpose != .clients && purpose != .channels)
+        let hasRoom = ConnectionBudget.shared.recognize(channel, isMember: purpose != .clients && purpose != .channels)
+        if hasRoom { takeOverIfOfClient() }
+        return hasRoom
     }
 
-    /// The purpose that an incoming connection has stated.
+    /// Lets the polling thread take the socket over after the next message from the peer, if the connection is a client's.
+    func takeOverIfOfClient() { state.withLock { $0.wantsDirect = $0.purpose == .clients } }
+
+    /// The purpose that the caller has stated.
     var purpose: StreamPurpose? {
         get { state.withLock(\.purpose) }
         set { state.withLock { $0.purpose = newValue } }
@@ -92,7 +105,15 @@ final class TCPSocket: StreamSocket {
 
     var unreadBytes: Int { state.withLock(\.inboxBytes) }
 
-    func polled(forRoom wantsRoom: Bool) -> pollfd { pollfd(reading: wake.reader) }
+    func polled(forRoom wantsRoom: Bool) -> pollfd {
+        state.withLock { state in
+            guard let direct = state.direct else { return pollfd(reading: wake.reader) }
+            var polled = direct.polled
+            if wantsRoom { polled.events |= Int16(POLLOUT) }
+            // The socket has no event for the messages that were read already. The pipe stays readable from the takeover on.
+            return state.inbox.isEmpty && !state.isClosed ? polled : pollfd(reading: wake.reader)
+        }
+    }
 
     func peer() -> (user: UInt32, process: Int32) { (getuid(), 0) }
 
@@ -100,18 +121,23 @@ final class TCPSocket: StreamSocket {
         precondition(numbers.isEmpty, "a descriptor cannot be handed to another host")
         return state.withLock { state in
             guard !state.isClosed else { return -EPIPE }
-            guard state.outboxBytes <= ControlLimit.waitingBytesMax else {
+            guard (state.direct?.unsentBytes ?? state.outboxBytes) <= ControlLimit.waitingBytesMax else {
                 state.wantsRoom = true
                 return -EAGAIN
             }
-            state.outboxBytes += Self.write(bytes, to: &state.outbox)
-            beginSending(&state)
+            if let direct = state.direct {
+                direct.send(bytes)
+            } else {
+                state.outboxBytes += state.outbox.writeMessage(bytes)
+                beginSending(&state)
+            }
             return 0
         }
     }
 
     func receive() -> ControlArrival {
         state.withLock { state in
+            if state.direct != nil { return receiveDirectly(&state) }
             if let bytes = state.inbox.popFirst() {
                 state.inboxBytes -= bytes.count
                 if state.inboxBytes <= ControlLimit.unreadBytesMax { state.channel?.read() }
@@ -125,8 +151,19 @@ final class TCPSocket: StreamSocket {
         }
     }
 
+    private func receiveDirectly(_ state: inout State) -> ControlArrival {
+        state.direct?.flush()
+        if state.inbox.isEmpty, !state.isClosed, let end = state.direct?.receive(into: &state.inbox) {
+            state.isClosed = true
+            if case .tooLong = end { state.isTooLong = true }
+        }
+        if let bytes = state.inbox.popFirst() { return .message(bytes, []) }
+        return state.isTooLong ? .tooLong : state.isClosed ? .closed : .nothing
+    }
+
     func abort() {
         end()
+        state.withLock { $0.direct?.abort() }
         for channel in state.withLock({ $0.attempts + [$0.channel].compactMap(\.self) }) { channel.close(promise: nil) }
     }
 
@@ -144,12 +181,6 @@ final class TCPSocket: StreamSocket {
     }
 
     // MARK: - Sending, on the connection's thread
-
-    /// Appends a message after its length, and returns the number of bytes.
-    @discardableResult
-    private static func write(_ message: [UInt8], to bytes: inout ByteBuffer) -> Int {
-        bytes.writeInteger(UInt32(message.count), endianness: .little) + bytes.writeBytes(message)
-    }
 
     private func beginSending(_ state: inout State) {
         guard !state.isSending, state.outbox.readableBytes > 0, let channel = state.channel else { return }
@@ -221,6 +252,24 @@ final class TCPSocket: StreamSocket {
         }
     }
 
+    /// Takes the socket from SwiftNIO, if that is wanted and SwiftNIO has no bytes to write. Call it between two received messages.
+    func takeOver(_ channel: any Channel) -> Bool {
+        state.withLock { state in
+            guard state.wantsDirect, !state.isClosed, !state.isSending else { return false }
+            let share = ConnectionBudget.shared.share(of: channel)
+            // Without a free descriptor, SwiftNIO keeps the socket.
+            guard let socket = try? DirectSocket(taking: channel) else { return false }
+            state.direct = DirectMessages(socket)
+            state.share = share
+            state.channel = nil
+            state.inboxBytes = 0
+            handover.end.withLock { $0 = { [weak self] in self?.abort() } }
+            // The polling thread has to learn of the new descriptor.
+            wake.wake()
+            return true
+        }
+    }
+
     /// Records that the connection has ended.
     ///
     /// - Parameter problem: The description of a problem that an operator must fix.
@@ -243,14 +292,14 @@ final class TCPSocket: StreamSocket {
         }
         guard let successor else { return }
         let connection = successor.memory.connections[successor.channel.number]
-        handover.connection.withLock { $0 = connection }
+        handover.end.withLock { $0 = connection.abort }
         // This thread still moves the bytes of the mesh and of clients.
         _ = lockstep_slice(TimeSlice.ofMovers)
         do {
             let socket = try DirectSocket(taking: channel)
             if let message = successor.lastMessage {
                 var bytes = ByteBuffer()
-                Self.write(message, to: &bytes)
+                bytes.writeMessage(message)
                 socket.send(&bytes)
             }
             try successor.memory.begin(successor.channel, on: socket, of: successor.own)

@@ -18,6 +18,10 @@ final class DirectSocket {
         case end
     }
 
+    /// The time allowed for the last bytes to leave when a connection closes.
+    static let lastWordsMax = TimeAmount.seconds(1)
+    /// The time between two turns of a closing connection, whose own thread may have ended.
+    static let closingPause = TimeAmount.milliseconds(5)
     /// The flags that keep a call from blocking or raising a signal.
     private static let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
     /// The largest capacity of an empty buffer that is kept: fresh memory costs more than the copy into it.

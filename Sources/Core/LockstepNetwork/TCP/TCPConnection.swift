@@ -8,10 +8,6 @@ import Synchronization
 final class TCPConnection: WatchedSocket, Sendable {
     /// The most reads in one turn, so that a busy peer delays the thread's other work only briefly.
     private static let readsPerTurn = 4
-    /// The time allowed for flushed data to leave when the connection closes.
-    private static let lastWordsMax = TimeAmount.seconds(1)
-    /// The time between two turns of a closing connection, whose own thread may have ended.
-    private static let closingPause = TimeAmount.milliseconds(5)
 
     /// The threads that use a connection.
     struct Users: Sendable {
@@ -123,7 +119,7 @@ final class TCPConnection: WatchedSocket, Sendable {
     /// Ends the connection. Flushed data is still sent, and the peer's data received, if that happens soon.
     func close() {
         guard state.withLock({ !exchange(&$0.isClosed, with: true) }) else { return }
-        finish(by: .now() + Self.lastWordsMax)
+        finish(by: .now() + DirectSocket.lastWordsMax)
     }
 
     /// Sends the last bytes, and waits for the peer to close. Closing first would drop data that the peer has not read yet.
@@ -136,7 +132,9 @@ final class TCPConnection: WatchedSocket, Sendable {
         guard let users else { return }
         users.waker.wake()
         guard .now() < deadline else { return abort() }
-        MultiThreadedEventLoopGroup.singleton.any().scheduleTask(in: Self.closingPause) { self.finish(by: deadline) }
+        MultiThreadedEventLoopGroup.singleton.any().scheduleTask(in: DirectSocket.closingPause) {
+            self.finish(by: deadline)
+        }
     }
 
     /// Ends the connection at once.
