@@ -1,4 +1,5 @@
 import Glibc
+import LockstepFabric
 
 /// Ways for a member to wait for another: polling, yielding and sleeping.
 extension BenchmarkWords {
