@@ -67,6 +67,8 @@ extension GroupLog {
     func request(acceptingLess: Bool) -> LogRequest {
         let history = reader.history
         let isLoaded = session?.awaitsEntries.load(ordering: .relaxed)
+        // A node that has just started may have no sample yet.
+        let budget = node.diskWatch.budget ?? node.measureDisk()
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, lastSnapshot: history.snapshots.last?.position ?? LogPosition(),
@@ -75,8 +77,8 @@ extension GroupLog {
             crash: poison.map { LogRequest.Crash(entry: $0.entry, version: $0.version) },
             retention: policy.retention,
             acceptsLess: acceptingLess,
-            snapshotVerdict: history.stored.snapshotVerdict, freeBytes: node.diskWatch.budget?.headroom,
-            keptBytes: node.diskWatch.budget?.history,
+            snapshotVerdict: history.stored.snapshotVerdict, freeBytes: budget?.headroom,
+            keptBytes: budget?.history,
             isLoaded: isLoaded,
             keepsKeysInMemory: keepsKeysInMemory.load(ordering: .relaxed),
             receivedFiles: ReceivedFiles.identities(in: history).subtracting(unusableFiles.withLock { $0 }),
@@ -128,10 +130,12 @@ extension GroupLog {
             !request.skips.agrees(with: skips.entries)
             || !request.canContinue(from: common, barred: barred, foreign: foreign)
         let mayBeWrong = verdict != nil && request.snapshotVerdict != verdict
+        // A fast log outgrows the last sample of the disk.
+        let budget = node.measureDisk()
         // The receiver's other groups need their share of its disk, and each received byte adds a byte to its reserve.
-        let mayFillDisk = request.freeBytes.map { $0 < 2 * (node.diskWatch.budget?.history ?? 0) } ?? false
+        let mayFillDisk = request.freeBytes.map { $0 < 2 * (budget?.history ?? 0) } ?? false
         let retention = (mayFillDisk ? request.retention.whenFreeingSpace : nil) ?? request.retention
-        let bytesWithWindows = node.diskWatch.budget.map { $0.history + $0.reserve } ?? 0
+        let bytesWithWindows = budget.map { $0.history + $0.reserve } ?? 0
         let hasRoomForWindows =
             request.freeBytes.map {
                 $0 + (request.keptBytes ?? 0) > bytesWithWindows && $0 > history.bytes(from: first)
