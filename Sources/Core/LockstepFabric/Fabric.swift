@@ -23,7 +23,11 @@ package protocol Fabric: AnyObject {
     ///
     /// Where ringing costs a push, new data does not ring the doorbell that rang last at that peer: the peer keeps
     /// polling that group (``watchedDoorbells``).
-    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
+    ///
+    /// The pushes for the peers in `patient` may wait a few milliseconds for later pushes, if that saves a packet.
+    func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool)
 
     /// Sends pending pushes without waking the peers: for peers that are known to poll.
     func flush(_ peers: PeerSet)
@@ -73,7 +77,7 @@ extension Fabric {
     package func push(_ range: Range<Int>, to peers: PeerSet) { push(range, to: peers, on: 0) }
 
     package func notify(_ peers: PeerSet, of doorbell: Int, wakingWhen isNeeded: () -> Bool) {
-        notify(peers, of: doorbell, on: 0, wakingWhen: isNeeded)
+        notify(peers, of: doorbell, on: 0, delaying: PeerSet(), wakingWhen: isNeeded)
     }
 }
 

@@ -163,10 +163,13 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    package func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    package func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool
+    ) {
         // Remote peers first, because they take longer to reach.
         for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: partition) {
-            remotes.value[place].ring(doorbell)
+            remotes.value[place].ring(doorbell, mayDelay: patient.contains(remotes.value[place].peer))
         }
         for place in rings.indices where rings[place].carries(partition) {
             rings[place].count += 1

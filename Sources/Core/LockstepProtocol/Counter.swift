@@ -53,6 +53,8 @@ package enum CounterRow {
     /// The ``CanaryStep`` of the canary; at another member, the last step of an announcing canary that it has seen.
     /// A durable group has no canary, and counts the entries on the member's disk here.
     static let canaryStep = 40
+    /// The number of times that the member has become patient or has ceased to be. It is odd while the member is patient.
+    static let patience = 48
     /// One more than the position that the canary runs, 0 between two batches. It is written for each message, and read when a
     /// view ends, like ``survived``.
     static let running = 64

@@ -44,6 +44,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     var screened = UInt64.max
     var screening = Screening()
     private var hasSentThisTurn = false
+    /// The other members that do not wait for acknowledgements, as of the last ``observe()``.
+    package private(set) var patientPeers = PeerSet()
+    /// True if this member or another member has ceased to be patient since the last ``publish(_:)``.
+    private var hasPatienceEnded = false
     /// The value of ``passedBytes`` whose release was published last.
     private var publishedBytes = 0
     private let releasedBytesMax: Int
@@ -79,6 +83,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     struct Other {
         /// The member's index in the group.
         let member: Int
+        let peer: Peer
         /// The member's counter row.
         let row: PeerRegion
         /// The member's index among the senders, nil if it does not send.
@@ -87,6 +92,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var received: UInt64 = 0
         var messagesBelow: UInt64 = 0
         var canaryStep: UInt64 = 0
+        var patience: UInt64 = 0
         /// True once its counters have shown the tag of this view.
         private(set) var hasBegun = false
 
@@ -97,22 +103,25 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var hasNews: Bool {
             let now = loadPolled()
             return (now.received ^ received) | (now.sent ^ sent) | (now.messagesBelow ^ messagesBelow)
-                | (now.canaryStep ^ canaryStep) != 0
+                | (now.canaryStep ^ canaryStep) | (now.patience ^ patience) != 0
         }
 
         @inline(__always)
         mutating func look(_ tag: ViewTag) {
-            (received, sent, messagesBelow, canaryStep) = loadPolled()
+            (received, sent, messagesBelow, canaryStep, patience) = loadPolled()
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
         }
 
         /// Loads the polled counters in the order of the result, which is the reverse of the order of their stores.
         @inline(__always)
-        private func loadPolled() -> (received: UInt64, sent: UInt64, messagesBelow: UInt64, canaryStep: UInt64) {
+        private func loadPolled() -> (
+            received: UInt64, sent: UInt64, messagesBelow: UInt64, canaryStep: UInt64, patience: UInt64
+        ) {
             let line = row.part(at: 0, count: CounterRow.alignment)
             return (
                 line.loadAcquiring(CounterRow.received), line.loadAcquiring(CounterRow.sent),
-                line.loadAcquiring(CounterRow.messagesBelow), line.loadAcquiring(CounterRow.canaryStep)
+                line.loadAcquiring(CounterRow.messagesBelow), line.loadAcquiring(CounterRow.canaryStep),
+                line.loadAcquiring(CounterRow.patience)
             )
         }
 
@@ -125,10 +134,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var released: UInt64 = 0
         var messagesBelow: UInt64 = 0
         var canaryStep: UInt64 = 0
+        var patience: UInt64 = 0
 
         @inline(__always)
         func write(to region: Region, at start: Int, _ tag: ViewTag) {
             // Each store may take the cache line from a member that polls it.
+            if patience > 0 { region.storeReleasing(Counter.pack(patience, tag), at: start + CounterRow.patience) }
             if canaryStep > 0 {
                 region.storeReleasing(Counter.pack(canaryStep, tag), at: start + CounterRow.canaryStep)
             }
@@ -141,7 +152,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// Writes the counters of a view that begins.
         static func begin(in region: Region, at start: Int, _ tag: ViewTag) {
             for word in [
-                CounterRow.marked, CounterRow.canaryStep, CounterRow.running, CounterRow.survived, CounterRow.wedged,
+                CounterRow.marked, CounterRow.canaryStep, CounterRow.patience, CounterRow.running, CounterRow.survived,
+                CounterRow.wedged,
             ] {
                 region.storeReleasing(Counter.pack(0, tag), at: start + word)
             }
@@ -204,7 +216,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         sendingPlace = layout.senders.firstIndex(of: layout.me)
         others = layout.members.indices.filter { $0 != layout.me }.map { member in
             Other(
-                member: member, row: peerRegions[member].part(at: layout.members[member].row, count: CounterRow.size),
+                member: member, peer: layout.members[member].peer,
+                row: peerRegions[member].part(at: layout.members[member].row, count: CounterRow.size),
                 place: layout.senders.firstIndex(of: member)
             )
         }
@@ -579,16 +592,19 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         noteReleased()
         let isNews =
             row.sent != published.sent || row.messagesBelow != published.messagesBelow || owesRelease
-            || owesCanaryStep
-        guard isNews || row.received != published.received else { return .nothing }
+            || hasPatienceEnded
+        let publication = Publication(
+            isNews: isNews, hasReceived: row.received != published.received, hasStepped: owesCanaryStep)
+        if case .nothing = publication { return .nothing }
         hasSentThisTurn = false
+        hasPatienceEnded = false
         if isSender { writer.publish(push) }
         let start = layout.members[layout.me].row
         row.write(to: region, at: start, layout.tag)
         published = row
         if row.released >= max(cursor, paddedBelow) { publishedBytes = passedBytes }
         push(start..<start + CounterRow.alignment)
-        return isNews ? .news : .progress
+        return publication
     }
 
     /// The kind of data pushed after a turn.
@@ -596,8 +612,30 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         case nothing
         /// Progress in receiving, which sleeping peers wait for if ``OrderedMulticast/completesStability()`` is true.
         case progress
-        /// Data that sleeping peers wait for.
+        /// Only a step of the canary, or more entries on disk. Sleeping peers wait for it.
+        case step
+        /// Other data that sleeping peers wait for.
         case news
+
+        @inline(__always)
+        fileprivate init(isNews: Bool, hasReceived: Bool, hasStepped: Bool) {
+            switch (isNews, hasReceived, hasStepped) {
+            case (true, _, _), (false, true, true): self = .news
+            case (false, true, false): self = .progress
+            case (false, false, true): self = .step
+            case (false, false, false): self = .nothing
+            }
+        }
+    }
+
+    /// Sets whether this member is **patient**: no caller waits here, so the other members may delay their acknowledgements.
+    ///
+    /// A member stays impatient if the senders depend on its deliveries, which they do with a canary and with marks.
+    package mutating func setPatient(_ wantsToBe: Bool) {
+        let isPatient = wantsToBe && !gate.hasCanary && marks == nil
+        guard isPatient == row.patience.isMultiple(of: 2) else { return }
+        row.patience += 1
+        if !isPatient { hasPatienceEnded = true }
     }
 
     /// Returns true if messages have become stable that no peer was woken for. Call it after a push and a full fence.
@@ -619,7 +657,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var messagesBelow = UInt64(0)
         var received = UInt64.max
         for index in others.indices {
+            let patience = others[index].patience
             others[index].look(tag)
+            if others[index].patience != patience { notePatience(at: index) }
             received = min(received, count(others[index].received))
             guard let place = others[index].place else { continue }
             noteFilled(count(others[index].sent), at: place)
@@ -627,6 +667,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
         if let sendingPlace { noteFilled(row.sent, at: sendingPlace) }
         return (messagesBelow, received)
+    }
+
+    /// Follows the patience of another member. If it has ended, the next push takes the delayed acknowledgements along.
+    private mutating func notePatience(at index: Int) {
+        let peer = others[index].peer
+        if !count(others[index].patience).isMultiple(of: 2) { return patientPeers.insert(peer) }
+        if patientPeers.contains(peer) { hasPatienceEnded = true }
+        patientPeers.remove(peer)
     }
 
     @inline(__always)

@@ -133,6 +133,19 @@ struct FabricPromiseTests {
         #expect(doorbells.isEmpty)
     }
 
+    @Test("A delayed push arrives although its thread does nothing more", arguments: FabricKind.allCases)
+    func delayed(kind: FabricKind) throws {
+        let pair = try Pair(name: "delayed", kind)
+        let first = pair.fabric(0)
+        let second = pair.fabric(1)
+        for count in 1...3 as ClosedRange<UInt64> {
+            first.region.storeReleasing(count, at: pair.offset)
+            first.push(pair.offset..<pair.offset + 8, to: toSecond)
+            first.notify(toSecond, of: 7, on: 0, delaying: toSecond) { true }
+            pair.await(count, on: second, of: 1)
+        }
+    }
+
     @Test("Doorbells arrive in order, or merge into one for all groups", arguments: FabricKind.allCases)
     func doorbells(kind: FabricKind) throws {
         let pair = try Pair(name: "doorbells", kind)

@@ -19,7 +19,7 @@ struct PollerPartitionTests {
                 let fabric = fabrics[partition % counts.0]
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(1)]), on: partition)
-                fabric.notify(PeerSet([Peer(1)]), of: partition, on: partition) { true }
+                fabric.notify(PeerSet([Peer(1)]), of: partition, on: partition, delaying: PeerSet()) { true }
             }
             awaitAll(offsets, on: fabrics)
         }
@@ -36,7 +36,7 @@ struct PollerPartitionTests {
                 while fabric.peerRegion(of: Peer(0)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(0)]), on: partition)
-                fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition) { true }
+                fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition, delaying: PeerSet()) { true }
             }
             return heard
         }
@@ -60,14 +60,14 @@ struct PollerPartitionTests {
                 sleep(on: fabric, until: fabric.peerRegion(of: Peer(0)), at: offset)
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(0)]), on: partition)
-                fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition) { true }
+                fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition, delaying: PeerSet()) { true }
             }
             await onThread {
                 let fabric = pair.fabric(0, mine)
                 pair.awaitParked(1, theirs)
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(1)]), on: partition)
-                fabric.notify(PeerSet([Peer(1)]), of: partition, on: partition) { true }
+                fabric.notify(PeerSet([Peer(1)]), of: partition, on: partition, delaying: PeerSet()) { true }
                 sleep(on: fabric, until: fabric.peerRegion(of: Peer(1)), at: offset)
             }
             await sleeping

@@ -34,6 +34,15 @@ struct OpenSocket {
         return getsockopt(descriptor, Int32(IPPROTO_TCP), name, &value, &size) == 0 ? value : nil
     }
 
+    /// The number of packets with data that the socket has sent: `tcpi_data_segs_out`, which Glibc's `tcp_info` lacks.
+    var sentPackets: Int {
+        let place = 39
+        var words = [UInt32](repeating: 0, count: place + 1)
+        var size = socklen_t(4 * words.count)
+        #expect(getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &words, &size) == 0)
+        return Int(words[place])
+    }
+
     private func address(
         by read: (Int32, UnsafeMutablePointer<sockaddr>?, UnsafeMutablePointer<socklen_t>?) -> Int32
     ) -> NodeAddress? {

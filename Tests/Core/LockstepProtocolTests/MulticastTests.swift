@@ -280,6 +280,49 @@ struct MulticastTests {
         #expect(!group[1].owesRelease)
     }
 
+    @Test("A member that ceases to be patient says so at once, and the others push their rows again")
+    func patience() throws {
+        let group = TestMulticast(rings: [1024, 0, 0])
+        group[2].core.setPatient(true)
+        #expect(!group[2].publish(), "patience waits for the next push")
+        #expect(group[0].post(1))
+        try group.settle()
+        #expect(group[1].patientPeers == [Peer(2)])
+
+        group[2].core.setPatient(false)
+        group[2].publish()
+        #expect(group[2].publication == .news)
+        #expect(group[1].core.hasNews == true)
+        group[1].publish()
+        #expect(group[1].publication == .news)
+        #expect(group[1].patientPeers.isEmpty)
+        #expect(!group[1].publish())
+    }
+
+    @Test("A member whose marks the senders wait for is never patient")
+    func marksEndPatience() throws {
+        let group = TestMulticast(rings: [1024, 0, 0])
+        _ = group[2].core.noteMarked(0)
+        group[2].core.setPatient(true)
+        #expect(group[0].post(1))
+        try group.settle()
+        #expect(group[1].patientPeers.isEmpty)
+    }
+
+    @Test("A report of the disk counts as news only together with a received message")
+    func stepsOfTheDisk() throws {
+        let group = TestMulticast(rings: [1024, 0, 0])
+        _ = group[1].core.notePersisted(1)
+        group[1].publish()
+        #expect(group[1].publication == .step)
+        #expect(group[0].post(1))
+        group[0].send()
+        group[0].publish()
+        _ = group[1].core.notePersisted(2)
+        group[1].publish()
+        #expect(group[1].publication == .news)
+    }
+
     @Test("A group without senders stays idle")
     func groupWithoutSendersStaysIdle() throws {
         let group = TestMulticast(rings: [0, 0])

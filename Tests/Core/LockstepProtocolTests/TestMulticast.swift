@@ -34,6 +34,8 @@ final class TestMember {
     /// The first byte of each delivered message.
     var firstBytes: [UInt8] { delivered.compactMap(\.bytes.first) }
 
+    var patientPeers: [Peer] { Array(core.patientPeers) }
+
     // MARK: - The program
 
     func claim(_ size: Int = 8, upTo count: Int = 1) -> Claim? { claims.claim(payloadSize: size, upTo: count) }

@@ -34,6 +34,9 @@ package protocol RemoteLink: AnyObject {
     /// - Parameter isWaking: True if the peer's thread must be woken after the data, if it sleeps.
     func flush(waking isWaking: Bool)
 
+    /// Sends all pushed data and wakes the peer, with the next flush or within a few milliseconds, even if this thread is busy.
+    func flushSoon()
+
     /// Does the link's work for one turn, so that pushes leave and received data becomes visible.
     func poll()
 
@@ -49,5 +52,7 @@ package protocol RemoteLink: AnyObject {
 }
 
 extension RemoteLink {
+    package func flushSoon() { flush(waking: true) }
+
     package var coresToReceive: Int { 0 }
 }

@@ -47,7 +47,7 @@ struct RemotePeer {
     }
 
     /// Rings a doorbell after the earlier pushes, and flushes them all. Whether the peer sleeps is not known here.
-    mutating func ring(_ doorbell: Int) {
+    mutating func ring(_ doorbell: Int, mayDelay: Bool) {
         if !hasPushed || doorbell != lastRung || doorbell == Doorbell.all {
             rung += 1
             let offset = doorbells.offset(rung)
@@ -55,7 +55,7 @@ struct RemotePeer {
             link.push(offset..<offset + 8)
             lastRung = doorbell
         }
-        link.flush(waking: true)
+        if mayDelay { link.flushSoon() } else { link.flush(waking: true) }
         hasPushed = false
     }
 

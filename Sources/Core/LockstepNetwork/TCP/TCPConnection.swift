@@ -8,6 +8,8 @@ import Synchronization
 final class TCPConnection: WatchedSocket, Sendable {
     /// The most reads in one turn, so that a busy peer delays the thread's other work only briefly.
     private static let readsPerTurn = 4
+    /// The longest time for which delayed bytes wait for later bytes.
+    private static let delayMax = TimeAmount.milliseconds(2)
 
     /// The threads that use a connection.
     struct Users: Sendable {
@@ -27,6 +29,9 @@ final class TCPConnection: WatchedSocket, Sendable {
         var received = ByteBuffer()
         /// The flushed bytes that wait until the other side is known to read frames; nil from then on.
         var early: ByteBuffer? = ByteBuffer()
+        /// The bytes that wait for later bytes, to share their packet.
+        var delayed = ByteBuffer()
+        var hasDelayTimer = false
         var wantsRoom = false
         var isClosed = false
 
@@ -86,9 +91,48 @@ final class TCPConnection: WatchedSocket, Sendable {
         defer { bytes.clear() }
         change { state in
             guard !state.inbox.isFenced, !state.isClosed else { return true }
-            if state.early == nil { state.socket?.send(&bytes) } else { state.early?.writeBuffer(&bytes) }
+            if state.delayed.readableBytes > 0 {
+                state.delayed.writeBuffer(&bytes)
+                sendDelayedBytes(&state)
+            } else {
+                write(&bytes, &state)
+            }
             return true
         }
+    }
+
+    /// Does the same, but lets the bytes wait for later bytes.
+    ///
+    /// Another thread keeps the time. If the channel's thread did, a long update would delay the bytes, and this node would seem slow.
+    func sendSoon(_ bytes: inout ByteBuffer) {
+        defer { bytes.clear() }
+        let needsTimer = state.withLock { state in
+            guard !state.inbox.isFenced, !state.isClosed else { return false }
+            state.delayed.writeBuffer(&bytes)
+            return !exchange(&state.hasDelayTimer, with: true)
+        }
+        guard needsTimer else { return }
+        MultiThreadedEventLoopGroup.singleton.any().scheduleTask(in: Self.delayMax) { self.endDelay() }
+    }
+
+    private func endDelay() {
+        change { state in
+            state.hasDelayTimer = false
+            sendDelayedBytes(&state)
+            return true
+        }
+    }
+
+    private func sendDelayedBytes(_ state: inout State) {
+        guard state.delayed.readableBytes > 0 else { return }
+        var bytes = exchange(&state.delayed, with: ByteBuffer())
+        write(&bytes, &state)
+        bytes.clear()
+        state.delayed = bytes
+    }
+
+    private func write(_ bytes: inout ByteBuffer, _ state: inout State) {
+        if state.early == nil { state.socket?.send(&bytes) } else { state.early?.writeBuffer(&bytes) }
     }
 
     /// Stores the frames that have arrived, and sends the bytes that have waited for room.
@@ -119,6 +163,7 @@ final class TCPConnection: WatchedSocket, Sendable {
     /// Ends the connection. Flushed data is still sent, and the peer's data received, if that happens soon.
     func close() {
         guard state.withLock({ !exchange(&$0.isClosed, with: true) }) else { return }
+        endDelay()
         finish(by: .now() + DirectSocket.lastWordsMax)
     }
 

@@ -38,6 +38,8 @@ final class TCPLink: RemoteLink {
         if gathered.readableBytes > 0 { connection.send(&gathered) }
     }
 
+    func flushSoon() { connection.sendSoon(&gathered) }
+
     /// Does nothing, because the thread's ``FabricSockets`` serve the connection.
     func poll() {}
 

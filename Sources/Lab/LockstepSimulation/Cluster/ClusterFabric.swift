@@ -32,7 +32,10 @@ final class ClusterFabric: Fabric {
         process.push(range, over: process.dataChannels(to: peers), isData: true)
     }
 
-    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool
+    ) {
         let wakes = process.world.sharesMemory ? isNeeded() : true
         for channel in process.dataChannels(to: peers) { channel.ring(doorbell, waking: wakes, from: process) }
     }

@@ -46,7 +46,10 @@ package final class SimulatedFabric: Fabric {
         }
     }
 
-    package func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    package func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool
+    ) {
         let wakes = network.isCoherent ? isNeeded() : true
         for peer in peers where peer != me { network.ring(doorbell, from: me, at: peer, waking: wakes) }
     }

@@ -159,7 +159,7 @@ package final class SimulatedMulticast {
         group.notePushed(below: sentCount, of: member, postedCounts: fabric.postedCounts)
         if pushesRingFirst { fabric.push(row, to: others) }
         fabric.notify(others, of: group.number) {
-            publication == .news || rules.contains(.wake) && multicast.completesStability()
+            publication != .progress || rules.contains(.wake) && multicast.completesStability()
         }
         return ranges.reduce(0) { $0 + $1.count }
     }

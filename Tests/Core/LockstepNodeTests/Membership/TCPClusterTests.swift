@@ -20,6 +20,27 @@ struct TCPClusterTests {
         try await cluster.runUpdatesOfAll()
     }
 
+    @Test("Members without callers acknowledge at once only to the caller, and still read its last update")
+    func packetsOfAnAwaitedUpdate() async throws {
+        let nodes = try await cluster.found()
+        let ledgers = try await hostLedger(on: nodes)
+        func sentPackets() -> Int {
+            let sockets = cluster.seeds.flatMap { OpenSocket.accepted(at: $0) + OpenSocket.dialed(to: $0) }
+            return sockets.reduce(0) { $0 + $1.sentPackets }
+        }
+        let updates = 1000
+        for _ in 0..<updates { _ = try await ledgers[0].deposit(1, to: "x") }
+        let before = sentPackets()
+        let duration = try await ContinuousClock().measure {
+            for _ in 0..<updates { _ = try await ledgers[0].deposit(1, to: "x") }
+        }
+        // The two other members also send each other a packet every 2 ms.
+        let packets = Double(sentPackets() - before) - 2 * (duration / .milliseconds(2))
+        #expect(packets / Double(updates) <= 4.8)
+        for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 2 * updates) }
+        await leave(nodes)
+    }
+
     @Test("A child process inherits neither the port of a node nor its connections")
     func socketsCloseOnExec() async throws {
         let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(2))

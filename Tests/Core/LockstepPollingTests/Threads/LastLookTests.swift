@@ -43,7 +43,10 @@ private final class ScriptedFabric: Fabric {
     var region: Region { own.region }
     func peerRegion(of peer: Peer) -> PeerRegion { (peer.index == 0 ? own : self.peer).region.peerRegion }
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {}
-    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
+    func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool
+    ) {}
 
     func takeDoorbells(_ body: (Int) -> Void) {
         for doorbell in doorbells { body(doorbell) }

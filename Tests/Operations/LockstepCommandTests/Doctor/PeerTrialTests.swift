@@ -71,7 +71,10 @@ private final class CopyingFabric: Fabric {
         write.bytes.withUnsafeBytes { copies[rank].region.storeWords($0, at: write.offset) }
     }
 
-    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
+    func notify(
+        _ peers: PeerSet, of doorbell: Int, on partition: Int, delaying patient: PeerSet,
+        wakingWhen isNeeded: () -> Bool
+    ) {}
 
     func takeDoorbells(_ body: (Int) -> Void) {}
 

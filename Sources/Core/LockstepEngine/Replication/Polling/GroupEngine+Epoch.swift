@@ -29,7 +29,8 @@ extension GroupEngine {
             Active(
                 core: core, own: own, view: view, part: part, screen: part.mixesBuilds ? screen : nil,
                 others: part.layout.others, partition: part.partition, isSuspended: isSuspended,
-                needsLease: view.canGoOn(without: part.members)
+                needsLease: view.canGoOn(without: part.members), isDurable: durable != nil,
+                patience: fabric.isWithinHost || features.queries == nil ? nil : Patience()
             )
         )
         queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)

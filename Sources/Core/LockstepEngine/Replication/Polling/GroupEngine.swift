@@ -60,6 +60,9 @@ package struct GroupEngine: ~Copyable {
         var isSuspended: Bool
         /// True if a view could begin without any replica of this one: then nothing is delivered without a lease.
         let needsLease: Bool
+        let isDurable: Bool
+        /// Nil if this member always waits for acknowledgements, because it shares its host with all replicas or has no actor.
+        var patience: Patience?
         /// The group's doorbell: its number, or `Doorbell.all` if the number is too large.
         var doorbell: Int { min(part.groupNumber, Doorbell.all) }
         var commits: [Commit] = []
@@ -304,6 +307,7 @@ extension GroupEngine.Active {
             let runsNothing = backlog?.isDiscarding == true
             try core.screen { [view] in runsNothing || screen.accepts($0, in: view) }
         }
+        if patience != nil { notePatience(hasCallers: mustExchange, queue) }
         let hasPushed = push(to: fabric)
         if part.canary != nil { core.followCanary() }
         if try backlog?.keep(from: &core, queue.bulk) != nil {
@@ -328,6 +332,13 @@ extension GroupEngine.Active {
             hasDelivered || hasPushed || hasSent || hasAnswered || isTurnDue || core.owesRelease,
             hasDelivered
         )
+    }
+
+    /// Besides callers and watchers, a sender may wait for this member's deliveries, because they free its ring.
+    private mutating func notePatience(hasCallers: Bool, _ queue: SendQueue) {
+        let hasReaders = !own.unordered.isEmpty || !queue.waiters.isEmpty || queue.changes.hasWaitingReaders
+        let isPatient = patience?.noteTurn(isAwaited: hasCallers || hasReaders || core.owesRelease)
+        core.setPatient(isPatient == true)
     }
 
     /// Delivers the messages that may run; false if there were none.
@@ -396,13 +407,17 @@ extension GroupEngine.Active {
         let others = others
         let partition = partition
         let isNews: Bool
+        let mayBeDelayed: Bool
         // A switch, because `==` would need a lookup at run time.
         switch core.publish({ fabric.push($0, to: others, on: partition) }) {
         case .nothing: return false
-        case .progress: isNews = false
-        case .news: isNews = true
+        // A durable replica logs a message only when all have received it, and the message's sender waits for that log.
+        case .progress: (isNews, mayBeDelayed) = (false, !isDurable)
+        case .step: (isNews, mayBeDelayed) = (true, true)
+        case .news: (isNews, mayBeDelayed) = (true, false)
         }
-        fabric.notify(others, of: doorbell, on: partition) { isNews || core.completesStability() }
+        let patient = mayBeDelayed ? core.patientPeers : PeerSet(bits: 0)
+        fabric.notify(others, of: doorbell, on: partition, delaying: patient) { isNews || core.completesStability() }
         return true
     }
 }

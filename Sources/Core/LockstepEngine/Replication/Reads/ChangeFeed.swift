@@ -106,6 +106,9 @@ package final class ChangeFeed: Sendable {
 
     package init(kept: Int) { keptMax = kept }
 
+    /// True if a reader waits for the next change.
+    var hasWaitingReaders: Bool { state.withLock { !$0.waiting.isEmpty || !$0.waitingClients.isEmpty } }
+
     /// The position after everything that was published so far.
     var end: Position { .count(state.withLock(\.shownEver)) }
 
