@@ -11,7 +11,7 @@
 ///     distributed func add(_ line: Line) { lines.append(line) }
 /// }
 ///
-/// let carts = try await node.host("carts", shards: 8) { Cart(actorSystem: $0) }
+/// let carts = try await node.host("carts") { Cart(actorSystem: $0) }
 /// try await carts[id].add(line)
 /// ```
 ///
