@@ -5,53 +5,60 @@ import Synchronization
 
 /// The open databases of this process. `exit` destroys RocksDB's globals, so all work of RocksDB must have ended by then.
 enum OpenDatabases {
-    private enum State {
-        case unused
-        /// The addresses of the databases.
-        case running(Set<UInt>)
-        case exiting
+    /// The longest time for which `exit` waits for the calls in progress. Only a stuck disk takes that long.
+    private static let exitDelayMax = Duration.seconds(10)
+    private static let pauseMicroseconds: UInt32 = 1000
+
+    /// The addresses of the databases; nil before the first database is opened.
+    private static let addresses = Mutex<Set<UInt>?>(nil)
+    private static let callsInProgress = Atomic(0)
+    private static let isExiting = Atomic(false)
+
+    /// Makes a call of a database. `exit` waits for the call. Once the process exits, this function never returns.
+    static func call<Value>(_ body: () -> Value) -> Value {
+        callsInProgress.add(1, ordering: .sequentiallyConsistent)
+        let value = isExiting.load(ordering: .sequentiallyConsistent) ? nil : Optional(body())
+        callsInProgress.subtract(1, ordering: .sequentiallyConsistent)
+        if let value, !isExiting.load(ordering: .sequentiallyConsistent) { return value }
+        while true { pause() }
     }
 
-    private static let state = Mutex(State.unused)
-
+    /// Opens a database, within a ``call(_:)``.
     static func open(_ open: () -> OpaquePointer?) -> OpaquePointer? {
-        var address: UInt = 0
-        state.withLock { state in
-            switch state {
-            case .unused:
-                // Each database has at least seven descriptors, and the usual limit is 1,024.
-                OpenFiles.raiseLimit()
-                address = UInt(bitPattern: open())
-                // Registered after the first use, so that it runs before the destructors.
-                atexit { OpenDatabases.stopAll() }
-                state = .running([address])
-            case .running(let others):
-                address = UInt(bitPattern: open())
-                state = .running(others.union([address]))
-            case .exiting: break
-            }
+        let address = addresses.withLock { addresses in
+            let isFirst = addresses == nil
+            // Each database has at least seven descriptors, and the usual limit is 1,024.
+            if isFirst { OpenFiles.raiseLimit() }
+            let address = UInt(bitPattern: open())
+            // Registered after the first use, so that it runs before the destructors.
+            if isFirst { atexit { OpenDatabases.stopAll() } }
+            addresses = (addresses ?? []).union([address])
+            return address
         }
-        blockIfExiting()
         return OpaquePointer(bitPattern: address)
     }
 
     static func close(_ database: OpaquePointer?) {
-        state.withLock { state in
-            guard case .running(let all) = state else { return }
+        addresses.withLock { addresses in
+            guard !isExiting.load(ordering: .sequentiallyConsistent) else { return }
             rocksdb_close(database)
-            state = .running(all.subtracting([UInt(bitPattern: database)]))
+            addresses?.remove(UInt(bitPattern: database))
         }
     }
 
-    /// Keeps a thread from going on with a database that was stopped for the end of the process.
-    static func blockIfExiting() {
-        while case .exiting = state.withLock({ $0 }) { pause() }
+    private static func stopAll() {
+        isExiting.store(true, ordering: .sequentiallyConsistent)
+        // This ends a long compaction, for which a call may wait.
+        cancelBackgroundWork()
+        let deadline = ContinuousClock.now + exitDelayMax
+        while callsInProgress.load(ordering: .sequentiallyConsistent) > 0, .now < deadline { usleep(pauseMicroseconds) }
+        // One of those calls may have opened a database.
+        cancelBackgroundWork()
     }
 
-    private static func stopAll() {
-        guard case .running(let all) = state.withLock({ exchange(&$0, with: .exiting) }) else { return }
-        for database in all.compactMap(OpaquePointer.init(bitPattern:)) {
-            rocksdb_cancel_all_background_work(database, 1)
+    private static func cancelBackgroundWork() {
+        for address in addresses.withLock({ $0 ?? [] }) {
+            if let database = OpaquePointer(bitPattern: address) { rocksdb_cancel_all_background_work(database, 1) }
         }
     }
 }

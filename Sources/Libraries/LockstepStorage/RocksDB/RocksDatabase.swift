@@ -81,7 +81,7 @@ final class RocksDatabase: @unchecked Sendable {
 
     subscript(property: Property) -> Int {
         var value: UInt64 = 0
-        rocksdb_property_int(handle, property.rawValue, &value)
+        _ = OpenDatabases.call { rocksdb_property_int(handle, property.rawValue, &value) }
         return Int(clamping: value)
     }
 
@@ -117,8 +117,7 @@ final class RocksDatabase: @unchecked Sendable {
         let forceOptimized: UInt8 = 3
         rocksdb_compactoptions_set_bottommost_level_compaction(options, forceOptimized)
         rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0)
-        rocksdb_compact_range_opt(handle, options, nil, 0, nil, 0)
-        OpenDatabases.blockIfExiting()
+        OpenDatabases.call { rocksdb_compact_range_opt(handle, options, nil, 0, nil, 0) }
     }
 
     // MARK: - Errors
@@ -130,9 +129,8 @@ final class RocksDatabase: @unchecked Sendable {
 
     private static func attempt<Value>(in folder: ScratchFolder, _ call: (Status) -> Value) throws -> Value {
         var status: UnsafeMutablePointer<CChar>?
-        let value = call(&status)
+        let value = OpenDatabases.call { call(&status) }
         guard let status else { return value }
-        OpenDatabases.blockIfExiting()
         defer { rocksdb_free(status) }
         let text = String(cString: status)
         // The C interface has only the text of an error.

@@ -10,13 +10,13 @@ final class RocksSnapshot: @unchecked Sendable {
 
     init(of database: RocksDatabase) {
         self.database = database
-        handle = rocksdb_create_snapshot(database.handle)
+        handle = OpenDatabases.call { rocksdb_create_snapshot(database.handle) }
         rocksdb_readoptions_set_snapshot(options, handle)
     }
 
     deinit {
         rocksdb_readoptions_destroy(options)
-        rocksdb_release_snapshot(database.handle, handle)
+        OpenDatabases.call { rocksdb_release_snapshot(database.handle, handle) }
     }
 
     func value(for key: [UInt8]) throws -> [UInt8]? {
@@ -44,24 +44,26 @@ final class RocksSnapshot: @unchecked Sendable {
             rocksdb_readoptions_set_snapshot(options, snapshot.handle)
             rocksdb_readoptions_set_iterate_lower_bound(options, bounds, start.count)
             rocksdb_readoptions_set_iterate_upper_bound(options, bounds + start.count, end.count)
-            handle = rocksdb_create_iterator(snapshot.database.handle, options)
+            handle = OpenDatabases.call { [options] in rocksdb_create_iterator(snapshot.database.handle, options) }
         }
 
         deinit {
-            rocksdb_iter_destroy(handle)
+            OpenDatabases.call { rocksdb_iter_destroy(handle) }
             rocksdb_readoptions_destroy(options)
             bounds.deallocate()
         }
 
         /// Returns the next row; nil after the last row.
         func next() throws -> (key: [UInt8], value: [UInt8])? {
-            if !exchange(&hasBegun, with: true) {
-                if isReversed { rocksdb_iter_seek_to_last(handle) } else { rocksdb_iter_seek_to_first(handle) }
-            } else if rocksdb_iter_valid(handle) != 0 {
-                if isReversed { rocksdb_iter_prev(handle) } else { rocksdb_iter_next(handle) }
+            try snapshot.database.attempt { status in
+                if !exchange(&hasBegun, with: true) {
+                    if isReversed { rocksdb_iter_seek_to_last(handle) } else { rocksdb_iter_seek_to_first(handle) }
+                } else if rocksdb_iter_valid(handle) != 0 {
+                    if isReversed { rocksdb_iter_prev(handle) } else { rocksdb_iter_next(handle) }
+                }
+                // An error looks like the end of the rows.
+                rocksdb_iter_get_error(handle, status)
             }
-            // An error looks like the end of the rows.
-            try snapshot.database.attempt { rocksdb_iter_get_error(handle, $0) }
             guard rocksdb_iter_valid(handle) != 0 else { return nil }
             return (copyBytes { rocksdb_iter_key(handle, &$0) }, copyBytes { rocksdb_iter_value(handle, &$0) })
         }
