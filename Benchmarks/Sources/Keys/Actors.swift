@@ -1,3 +1,4 @@
+import Foundation
 import LockstepShards
 
 @Replicated(key: String.self)
@@ -8,18 +9,46 @@ distributed actor Account {
         balance += amount
         return balance
     }
+
+    @Keyed(by: "other")
+    distributed func pay(_ amount: Int, to other: String) {
+        balance -= amount
+        withActor(other) { $0.balance += amount }
+    }
 }
 
-/// Measures the deposits of ``measureCalls(_:on:)`` with one actor for each key.
+struct BasketLine: Codable, Sendable {
+    let item: String
+    let price: Decimal
+}
+
+@Replicated(key: Int.self)
+distributed actor Basket {
+    private var lines = (0..<50).map { BasketLine(item: "item-\($0)", price: 4) }
+
+    distributed func replaceLast(with line: BasketLine) { lines[lines.count - 1] = line }
+}
+
+/// Measures updates of actors by key, in the number of shards that Lockstep chooses.
 func measureActors(_ count: Int, on nodes: [Node]) async throws {
-    let accounts = try await nodes.host {
-        try await $0.host("accounts", shards: shardCount) { Account(actorSystem: $0) }
-    }
+    let accounts = try await nodes.host { try await $0.host("accounts") { Account(actorSystem: $0) } }
+    let baskets = try await nodes.host { try await $0.host("baskets") { Basket(actorSystem: $0) } }
     try await report("an actor by key, pipelined", calls: count) { count in
         try await pipeline(count) { try await accounts[account($0)].pipeline.deposit(1) }
     }
     try await report("an actor by key, awaited", calls: count / 100) { count in
         for number in 0..<count { _ = try await accounts[account(number)].deposit(1) }
+    }
+    try await report("an actor by key, 64 tasks", calls: count / 10) { count in
+        try await inTasks(count) { _ = try await accounts[account($0)].deposit(1) }
+    }
+    try await report("two actors, 64 tasks", calls: count / 10) { count in
+        try await inTasks(count) { try await accounts[account($0)].pay(1, to: account(31 * $0 + 7)) }
+    }
+    try await report("one of 50 lines, 64 tasks", calls: count / 100) { count in
+        try await inTasks(count) {
+            try await baskets[$0 % 100].replaceLast(with: BasketLine(item: account($0), price: 5))
+        }
     }
 }
 

@@ -41,3 +41,14 @@ func pipeline(_ count: Int, _ begin: (Int) async throws -> Call<Int>) async thro
     }
     for call in calls { _ = try await call.value }
 }
+
+/// Makes `count` awaited calls, which 64 tasks share.
+func inTasks(_ count: Int, _ call: @escaping @Sendable (Int) async throws -> Void) async throws {
+    let taskCount = 64
+    try await withThrowingTaskGroup(of: Void.self) { tasks in
+        for first in 0..<taskCount {
+            tasks.addTask { for number in stride(from: first, to: count, by: taskCount) { try await call(number) } }
+        }
+        try await tasks.waitForAll()
+    }
+}
