@@ -62,12 +62,12 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     /// The called actor, and the actors of the running calls of `withActor`.
     @usableFromInline var activations: [Activation] = []
     /// The index of the activation whose code is running.
-    private var current = 0
+    @usableFromInline var current = 0
     /// The entries that `withActor` has replaced in the running call, the oldest first.
     @usableFromInline var undoLog: [(activation: Activation, state: Actor.LockstepState?)] = []
     /// The instances for `withActor`.
-    private var spares: [Actor] = []
-    private(set) weak var shard: Shard?
+    @usableFromInline var spares: [Actor] = []
+    @usableFromInline private(set) weak var shard: Shard?
 
     /// Creates a table without actors.
     public init() {}
@@ -178,7 +178,8 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     }
 
     /// Returns a closure that takes back all later changes of the running call.
-    private func makeSavepoint() -> () -> Void {
+    @usableFromInline
+    func makeSavepoint() -> () -> Void {
         func variables(of instance: isolated Actor) -> Actor.LockstepState { instance.lockstepState }
         let saved = activations.map { (activation: $0, state: $0.instance.inIsolationOfItsMaker(variables)) }
         return { [self, count = undoLog.count, staged = shard?.staged] in
@@ -193,6 +194,7 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
     }
 
     /// Runs `body` with the actor of another key. If `body` throws, its changes are taken back.
+    @inlinable
     func enter<Value: Sendable, Failure>(
         _ key: Actor.Key, from caller: isolated Actor, _ body: (isolated Actor) throws(Failure) -> Value
     ) throws(Failure) -> Value {
@@ -205,7 +207,8 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         }
     }
 
-    private func visit<Value: Sendable, Failure>(
+    @inlinable
+    func visit<Value: Sendable, Failure>(
         _ key: Actor.Key, from caller: isolated Actor, _ body: (isolated Actor) throws(Failure) -> Value
     ) throws(Failure) -> Value {
         // After a refusal the call fails and is rolled back, but `body` must still supply a value.
@@ -263,7 +266,8 @@ public final class ActorTable<Actor: KeyedActor>: @unchecked Sendable {
         )
     }
 
-    private static var nestedTooDeeply: LockstepError {
+    @usableFromInline
+    static var nestedTooDeeply: LockstepError {
         LockstepError(
             .unsupported,
             "The method has more than \(nestingMax) calls of `withActor` inside each other, so it was undone. Visit the actors one after the other."

@@ -35,6 +35,7 @@ enum DecodingCheck {
 
     /// Returns true if an update checks the values of a type. Only snapshots check a value with a replicated collection, because that
     /// collection may have millions of elements.
+    @usableFromInline
     static func covers<Value>(_ type: Value.Type) -> Bool {
         if type is any StandardValue.Type { return false }
         if let known = holdsCollection.withLock({ $0[ObjectIdentifier(type)] }) { return !known }

@@ -102,6 +102,7 @@ extension KeyedActor {
     ///
     /// The called method must name the key in ``Keyed(by:)``. Otherwise the call throws `keyNotNamed`, and changes nothing. If `body` throws,
     /// its changes are rolled back, also if the method catches the error.
+    @inlinable
     public func withActor<Value: Sendable, Failure>(_ key: Key, _ body: (isolated Self) throws(Failure) -> Value)
         throws(Failure) -> Value
     {

@@ -1,9 +1,11 @@
 import Glibc
 
 /// Compares the memory of two values that need not be `Equatable`. This type holds that unsafe access.
+@usableFromInline
 enum StoredBits {
     /// Returns true only if a value is an unchanged copy of another value. While both exist, a change of a collection or a string
     /// inside the copy gives that part new storage. Equal values may still have different bits.
+    @inlinable
     static func areEqual<Value>(_ one: Value, _ other: Value) -> Bool {
         let size = MemoryLayout<Value>.size
         let haveEqualBytes = withUnsafePointer(to: one) { one in
@@ -13,7 +15,8 @@ enum StoredBits {
     }
 
     /// Compares copies in zeroed memory. A copy need not write the padding between its fields, so the padding of two copies may differ.
-    private static func areEqualWithoutPadding<Value>(_ one: Value, _ other: Value) -> Bool {
+    @inlinable
+    static func areEqualWithoutPadding<Value>(_ one: Value, _ other: Value) -> Bool {
         withUnsafeTemporaryAllocation(of: Value.self, capacity: 2) { copies in
             guard let first = copies.baseAddress else { preconditionFailure("a buffer for two values has an address") }
             memset(first, 0, 2 * MemoryLayout<Value>.stride)

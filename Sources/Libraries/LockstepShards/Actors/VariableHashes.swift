@@ -9,12 +9,18 @@ public struct VariableHashes: Sendable {
 
     @usableFromInline
     struct Kept: Sendable {
-        let variable: Int
-        var hash: UInt64
+        @usableFromInline let variable: Int
+        @usableFromInline var hash: UInt64
         /// The hash of each element, in the order of iteration; empty unless the elements need a ``DecodingCheck``.
-        var ofElements: [UInt64] = []
+        @usableFromInline var ofElements: [UInt64] = []
         /// The size of the encodings that were hashed, in bytes.
         var hashedBytes = 0
+
+        @usableFromInline
+        init(variable: Int, hash: UInt64) {
+            self.variable = variable
+            self.hash = hash
+        }
     }
 
     @usableFromInline var kept: [Kept] = []
@@ -22,7 +28,7 @@ public struct VariableHashes: Sendable {
     /// Keeps no hash.
     @inlinable public init() {}
 
-    private subscript(variable: Int) -> Kept? { kept.first { $0.variable == variable } }
+    @usableFromInline subscript(variable: Int) -> Kept? { kept.first { $0.variable == variable } }
 
     // MARK: - Writing
 
@@ -69,10 +75,36 @@ public struct VariableHashes: Sendable {
         try noteChange(of: value, at: variable, since: previous, previousHashes)
     }
 
+    /// Does the same for an array, in code that the compiler specializes for its elements.
+    @inlinable
+    public mutating func note<Element: Codable>(
+        _ value: [Element], at variable: Int, since previous: [Element], _ previousHashes: VariableHashes
+    ) throws {
+        try noteElements(of: value, at: variable, since: previous, previousHashes)
+    }
+
+    /// Does the same for a dictionary.
+    @inlinable
+    public mutating func note<Key: Codable, Value: Codable>(
+        _ value: [Key: Value], at variable: Int, since previous: [Key: Value], _ previousHashes: VariableHashes
+    ) throws {
+        try noteElements(of: value, at: variable, since: previous, previousHashes)
+    }
+
     /// Does nothing, for a variable that cannot be stored.
     public mutating func note<Value>(
         _ value: Value, at variable: Int, since previous: Value, _ previousHashes: VariableHashes
     ) throws {}
+
+    @inlinable
+    mutating func noteElements<Elements: ElementwiseHashable & Codable>(
+        of value: Elements, at variable: Int, since previous: Elements, _ previousHashes: VariableHashes
+    ) throws {
+        guard !StoredBits.areEqual(value, previous), DecodingCheck.covers(Elements.self) else {
+            return try noteChange(of: value, at: variable, since: previous, previousHashes)
+        }
+        kept.append(try Self.hashChanges(of: value, at: variable, since: previous, previousHashes[variable]))
+    }
 
     @usableFromInline
     mutating func noteChange<Value: Codable>(
@@ -83,7 +115,12 @@ public struct VariableHashes: Sendable {
         if !isChanged, let earlier { return kept.append(earlier) }
         let needsCheck = DecodingCheck.covers(Value.self)
         if needsCheck, let elements = Self.elements(of: value) {
-            return kept.append(try Self.hashChanges(of: elements, at: variable, since: previous, earlier))
+            func hashChanges<Elements: ElementwiseHashable>(of elements: Elements) throws -> Kept {
+                // The previous value of an optional collection may be nil.
+                try Self.hashChanges(
+                    of: elements, at: variable, since: Self.elements(of: previous) as? Elements, earlier)
+            }
+            return kept.append(try hashChanges(of: elements))
         }
         if needsCheck, isChanged { try DecodingCheck.run(on: value) }
         // A value of a fixed size is short.
@@ -115,7 +152,9 @@ public struct VariableHashes: Sendable {
                     bytes = writer.count
                 }
             }
-        return Kept(variable: variable, hash: hash, hashedBytes: bytes)
+        var whole = Kept(variable: variable, hash: hash)
+        whole.hashedBytes = bytes
+        return whole
     }
 
     private static func hashElements<Elements: ElementwiseHashable>(of elements: Elements, counting bytes: inout Int)
@@ -135,11 +174,11 @@ public struct VariableHashes: Sendable {
     }
 
     /// Checks and hashes the new elements of a collection, and takes over the hashes of the other elements.
-    private static func hashChanges<Elements: ElementwiseHashable, Value>(
-        of elements: Elements, at variable: Int, since previous: Value, _ earlier: Kept?
+    @inlinable
+    static func hashChanges<Elements: ElementwiseHashable>(
+        of elements: Elements, at variable: Int, since previous: Elements?, _ earlier: Kept?
     ) throws -> Kept {
-        // The previous value of an optional collection may be nil.
-        var unchanged = (Self.elements(of: previous) as? Elements).map { UnchangedElements(in: $0) }
+        var unchanged = previous.map { UnchangedElements(in: $0) }
         var result = Kept(variable: variable, hash: UInt64(elements.count))
         result.ofElements.reserveCapacity(elements.count)
         try Elements.withElementWriter { write in

@@ -72,6 +72,7 @@ final class KeyScope {
     func takeFailure() -> (any Error)? { failure.take() }
 
     /// Lets the running method fail when it ends.
+    @usableFromInline
     func fail(_ error: @autoclosure () -> LockstepError) { if failure == nil { failure = error() } }
 
     private func keyNotNamed(_ violation: String) -> LockstepError {

@@ -9,6 +9,7 @@ extension ReplicatedActor {
     }
 
     /// Runs `body` in the actor's isolation on any thread, for an instance that only its creator knows yet.
+    @inlinable
     package nonisolated func inIsolationOfItsMaker<Value>(_ body: (isolated Self) throws -> Value) rethrows -> Value {
         typealias Unchecked = (Self) throws -> Value
         return try withoutActuallyEscaping(body) { try unsafeBitCast($0, to: Unchecked.self)(self) }

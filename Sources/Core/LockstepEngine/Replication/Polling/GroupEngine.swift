@@ -307,7 +307,7 @@ extension GroupEngine.Active {
             let runsNothing = backlog?.isDiscarding == true
             try core.screen { [view] in runsNothing || screen.accepts($0, in: view) }
         }
-        if patience != nil { notePatience(hasCallers: mustExchange, queue) }
+        if patience != nil { notePatience(hasCallers: hasWaiters || own.callers.undeliveredCount > 0, queue) }
         let hasPushed = push(to: fabric)
         if part.canary != nil { core.followCanary() }
         if try backlog?.keep(from: &core, queue.bulk) != nil {
