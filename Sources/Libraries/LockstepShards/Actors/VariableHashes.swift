@@ -30,14 +30,20 @@ public struct VariableHashes: Sendable {
 
     @usableFromInline subscript(variable: Int) -> Kept? { kept.first { $0.variable == variable } }
 
+    /// Returns true for a standard type of a fixed size, such as a number. Its values need neither a hash of their own nor a check.
+    @inlinable
+    static func isScalar<Value>(_ type: Value.Type) -> Bool { _isPOD(type) && type is any StandardValue.Type }
+
     // MARK: - Writing
 
-    /// Appends a variable as a field, unless it is nil. For a hash, it appends the variable's hash.
+    /// Appends a variable as a field, unless it is nil. For a hash, it appends the variable's hash, unless the variable is a scalar.
     @inlinable
     public func write<Value: Codable>(
         _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
     ) throws {
-        guard writer.unifiesNaN, let value else { return try writer.writeField(name, value) }
+        guard writer.unifiesNaN, !Self.isScalar(Value.self), let value else {
+            return try writer.writeField(name, value)
+        }
         try writer.writeField(name, hash(of: value, at: variable))
     }
 
@@ -46,7 +52,9 @@ public struct VariableHashes: Sendable {
     public func write<Value: Codable & WireCodable & BitwiseCopyable>(
         _ value: Value?, at variable: Int, named name: StaticString, to writer: inout WireWriter
     ) throws {
-        guard writer.unifiesNaN, let value else { return try writer.writeField(name, value) }
+        guard writer.unifiesNaN, !Self.isScalar(Value.self), let value else {
+            return try writer.writeField(name, value)
+        }
         try writer.writeField(name, StateHasher.digest { try value.write(to: &$0) })
     }
 
@@ -71,7 +79,7 @@ public struct VariableHashes: Sendable {
     public mutating func note<Value: Codable>(
         _ value: Value, at variable: Int, since previous: Value, _ previousHashes: VariableHashes
     ) throws {
-        if _isPOD(Value.self), Value.self is any StandardValue.Type { return }
+        if Self.isScalar(Value.self) { return }
         try noteChange(of: value, at: variable, since: previous, previousHashes)
     }
 
