@@ -411,10 +411,16 @@ extension GroupEngine.Active {
         // A switch, because `==` would need a lookup at run time.
         switch core.publish({ fabric.push($0, to: others, on: partition) }) {
         case .nothing: return false
-        // A durable replica logs a message only when all have received it, and the message's sender waits for that log.
-        case .progress: (isNews, mayBeDelayed) = (false, !isDurable)
-        case .step: (isNews, mayBeDelayed) = (true, true)
-        case .news: (isNews, mayBeDelayed) = (true, false)
+        case .progress:
+            isNews = false
+            // A durable replica logs a message only when all have received it, and the message's sender waits for that log.
+            mayBeDelayed = !isDurable
+        case .step:
+            isNews = true
+            mayBeDelayed = true
+        case .news:
+            isNews = true
+            mayBeDelayed = false
         }
         let patient = mayBeDelayed ? core.patientPeers : PeerSet(bits: 0)
         fabric.notify(others, of: doorbell, on: partition, delaying: patient) { isNews || core.completesStability() }
