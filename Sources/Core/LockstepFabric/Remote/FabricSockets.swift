@@ -15,9 +15,13 @@ package final class FabricSockets: Sendable {
     /// The nanoseconds between two looks at the sockets while no relay can be started.
     private static let napWithoutRelay: Int64 = 1_000_000
 
+    private struct Server {
+        let serve: @Sendable () -> Void
+    }
+
     private let ready: ReadyDescriptors
-    /// The function that serves each socket, by its descriptor.
-    private let servers = Mutex<[Int32: @Sendable () -> Void]>([:])
+    /// The server of each socket, by its descriptor.
+    private let servers = Mutex<[Int32: Server]>([:])
     /// True while the thread sleeps on its sockets, or is about to.
     private let isAsleep = Atomic(false)
     private let relay = Mutex<ReadyDescriptors?>(nil)
@@ -36,7 +40,7 @@ package final class FabricSockets: Sendable {
     package func add(_ socket: Int32, serve: @escaping @Sendable () -> Void) throws(FabricError) {
         try servers.withLock { servers throws(FabricError) in
             try ready.watch(socket, for: .data)
-            servers[socket] = serve
+            servers[socket] = Server(serve: serve)
         }
     }
 
@@ -48,7 +52,7 @@ package final class FabricSockets: Sendable {
     /// Stops serving a socket, which must happen before the socket is closed.
     package func remove(_ socket: Int32) {
         ready.forget(socket)
-        // The function may hold the last reference to its connection, and is released outside the lock.
+        // The server may hold the last reference to its connection, and is released outside the lock.
         _ = servers.withLock { $0.removeValue(forKey: socket) }
     }
 
@@ -69,7 +73,11 @@ package final class FabricSockets: Sendable {
             let count = ready.wait(for: keys, within: timeout)
             if timeout != 0 { isAsleep.store(false, ordering: .relaxed) }
             for descriptor in keys.prefix(count).lazy.map({ Int32($0) }) {
-                if descriptor == ready.event { ready.clearEvent() } else { servers.withLock { $0[descriptor] }?() }
+                if descriptor == ready.event {
+                    ready.clearEvent()
+                } else {
+                    servers.withLock { $0[descriptor] }?.serve()
+                }
             }
             return count > 0
         }

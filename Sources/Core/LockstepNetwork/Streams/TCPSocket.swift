@@ -55,9 +55,17 @@ final class TCPSocket: StreamSocket {
 
     /// The means to end a connection that SwiftNIO has handed over. It keeps no socket open.
     final class Handover: Sendable {
-        fileprivate let end = Mutex<(@Sendable () -> Void)?>(nil)
+        private struct Connection {
+            let abort: @Sendable () -> Void
+        }
 
-        func abort() { end.withLock { $0.take() }?() }
+        private let connection = Mutex<Connection?>(nil)
+
+        fileprivate func onAbort(_ abort: @escaping @Sendable () -> Void) {
+            connection.withLock { $0 = Connection(abort: abort) }
+        }
+
+        func abort() { connection.withLock { $0.take() }?.abort() }
     }
 
     let handover = Handover()
@@ -263,7 +271,7 @@ final class TCPSocket: StreamSocket {
             state.share = share
             state.channel = nil
             state.inboxBytes = 0
-            handover.end.withLock { $0 = { [weak self] in self?.abort() } }
+            handover.onAbort { [weak self] in self?.abort() }
             // The polling thread has to learn of the new descriptor.
             wake.wake()
             return true
@@ -292,7 +300,7 @@ final class TCPSocket: StreamSocket {
         }
         guard let successor else { return }
         let connection = successor.memory.connections[successor.channel.number]
-        handover.end.withLock { $0 = connection.abort }
+        handover.onAbort(connection.abort)
         // This thread still moves the bytes of the mesh and of clients.
         _ = lockstep_slice(TimeSlice.ofMovers)
         do {
