@@ -48,8 +48,10 @@ struct VerbsOneClusterTests {
         let balance = try await ledgers[0].balance(of: "c")
         #expect(try await ledgers[1].deposit(1, to: "c") == balance + 1)
 
-        // Another comes to its host, and is given the state.
-        let late = try await rig.join("late", on: 3)
+        // Another takes its address, and with it the vote that the next fault needs. It is given the state.
+        var successor = rig.configuration("late", on: 3)
+        successor.listen = rig.configuration("c", on: 3).listen
+        let late = try await rig.join(successor)
         let ledger = try await late.host("ledger") { Ledger(actorSystem: $0) }
         #expect(try await ledger.balance(of: "c") == balance + 1)
         #expect(try await ledger.deposit(1, to: "x") == 21)
