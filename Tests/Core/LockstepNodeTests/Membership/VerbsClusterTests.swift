@@ -44,29 +44,29 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
-    /// Of two that have lost only each other, one is left out as well.
+    /// Of two members that have lost only each other, the higher rank is left out as well.
     @Test(
         "A member that is cut off rejoins when its link is restored",
-        arguments: [("cut_off 2", "heal 2"), ("cut_between 1 2", "heal_between 1 2")])
+        arguments: [("cut_off 3", "heal 3"), ("cut_between 2 3", "heal_between 2 3")])
     func cutOffMemberRejoins(cut command: String, heal: String) async throws {
         let rig = Rig()
-        var cut = rig.configuration("b", on: 2)
+        var cut = rig.configuration("c", on: 3)
         cut.rejoin = .automatically
         let configuration = cut
-        async let b = rig.join(configuration)
         async let a = rig.join("a", on: 1)
-        async let c = rig.join("c", on: 3)
-        let nodes = try await [a, c, b]
+        async let b = rig.join("b", on: 2)
+        async let c = rig.join(configuration)
+        let nodes = try await [a, b, c]
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
         try rig.run(command)
         let left = try await nodes[0].view { $0.members.count == 2 }
-        #expect(nodes[0].names(in: left) == ["a", "c"])
+        #expect(nodes[0].names(in: left) == ["a", "b"])
         #expect(try await ledgers[0].deposit(1, to: "x") == 6)
         await #expect(throws: LockstepError.self) { _ = try await ledgers[2].deposit(1, to: "y") }
         try rig.run(heal)
         let healed = try await nodes[1].view { $0.number > left.number && $0.members.count == 3 }
-        #expect(nodes[1].names(in: healed) == ["a", "c", "b"])
+        #expect(nodes[1].names(in: healed) == ["a", "b", "c"])
         while (try? await ledgers[2].balance(of: "x")) != 6 { try await Task.sleep(for: .milliseconds(10)) }
         #expect(try await ledgers[1].balance(of: "y") == 0)
         await leave(nodes)
