@@ -181,18 +181,14 @@ struct StreamEnds: Sendable {
         #endif
     }
 
-    func caller() -> sending DirectSocket {
-        let socket = DirectSocket(descriptors.caller)
-        #if TLS
-            socket.tls = sessions?.client
-        #endif
-        return socket
-    }
+    func caller() -> sending DirectSocket { end(isCaller: true) }
 
-    func called() -> sending DirectSocket {
-        let socket = DirectSocket(descriptors.called)
+    func called() -> sending DirectSocket { end(isCaller: false) }
+
+    private func end(isCaller: Bool) -> sending DirectSocket {
+        let socket = DirectSocket(isCaller ? descriptors.caller : descriptors.called)
         #if TLS
-            socket.tls = sessions?.server
+            socket.tls = isCaller ? sessions?.client : sessions?.server
         #endif
         return socket
     }
