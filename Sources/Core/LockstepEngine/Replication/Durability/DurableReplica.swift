@@ -40,8 +40,8 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
     package private(set) var hasVoted: [Int: Bool] = [:]
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
-    /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
-    private var catchUpEnd: UInt64?
+    /// Nil unless the poller runs the entries that came during the replay.
+    private var catchUp: CatchUp?
     /// The closure of ``whenCaughtUp(_:)``, and the end of the log at that call.
     private var onCaughtUp: (end: UInt64, body: () -> Void)?
     /// The callers that wait for the next snapshot, and those of the one that is being written.
@@ -72,6 +72,14 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         /// The actor has run entries that may not be committed.
         case loaded(executed: [UInt64])
         case live
+    }
+
+    private struct CatchUp {
+        /// The end of the log when the replay ended. The other members may have run the entries up to here long ago, although this
+        /// replica commits them only as its own disk takes them.
+        let goal: UInt64
+        /// The end of the log at the last slice.
+        let lastEnd: UInt64
     }
 
     private enum Step: Sendable {
@@ -163,7 +171,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         hasTaken: Bool, hasPersisted: Bool
     ) {
         guard let session else { return (false, false) }
-        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax || catchUpEnd != nil }
+        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax || catchUp != nil }
         var hasTaken = false
         while takesAll || hasRoom, case let batch = try messages.take(from: &core), !batch.isEmpty {
             hasTaken = true
@@ -238,9 +246,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             runner.command { $0?.log.endReplay(executed: executed) }
             stage = .live
             queue.clock?.note(applied.time)
-            if inlineRunner != nil { catchUpEnd = open.end.index }
+            if inlineRunner != nil { catchUp = CatchUp(goal: open.end.index, lastEnd: open.end.index) }
         }
-        if catchUpEnd != nil { return catchUp(in: session) }
+        if catchUp != nil { return runSlice(in: session) }
         while mayRunNext {
             let step = steps.removeFirst()
             if case .record(let record, _) = step { applied = record.end }
@@ -269,7 +277,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         let executed: [UInt64] = if case .loaded(let executed) = stage { executed } else { [] }
         runner.command { $0?.log.resumeReplay(executed: executed) }
         stage = .loaded(executed: [])
-        catchUpEnd = nil
+        catchUp = nil
         applied = open.end
         for step in exchange(&steps, with: []) {
             session.heldBytes.subtract(step.bytes, ordering: .relaxed)
@@ -284,15 +292,15 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
 
     /// Runs one slice of the entries that the other members have run while this replica was loaded. Returns false if it
     /// has run none.
-    private func catchUp(in session: LogSession) -> Bool {
-        guard let runner = inlineRunner, let formerEnd = catchUpEnd else { return false }
+    private func runSlice(in session: LogSession) -> Bool {
+        guard let runner = inlineRunner, let progress = catchUp else { return false }
         // The next view does not wait for these entries.
         guard !takesAll else {
             queue.mark()
             return false
         }
         // A slice runs twice as many entries as have come since the last slice, so the senders cannot outrun it.
-        let slice = ReplaySlice(leastIndex: applied.index + 2 * (open.end.index - formerEnd))
+        let slice = ReplaySlice(leastIndex: applied.index + 2 * (open.end.index - progress.lastEnd))
         while mayRunNext {
             let step = steps.removeFirst()
             session.heldBytes.subtract(step.bytes, ordering: .relaxed)
@@ -312,8 +320,9 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
             if slice.ends(after: last) { break }
         }
         log.applied.store(applied.index, ordering: .relaxed)
-        catchUpEnd = mayRunNext ? open.end.index : nil
-        if catchUpEnd != nil { queue.mark() }
+        let isCaughtUp = !mayRunNext && applied.index >= progress.goal
+        catchUp = isCaughtUp ? nil : CatchUp(goal: progress.goal, lastEnd: open.end.index)
+        if mayRunNext { queue.mark() }
         return true
     }
 
@@ -348,7 +357,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
 
     /// An update runs nowhere before every holder has reported it on disk. So a holder's read need not wait for any later update.
     private func readsAsHolder(at place: Int) -> Bool {
-        guard isLive, catchUpEnd == nil, !isFenced, let holders else { return false }
+        guard isLive, catchUp == nil, !isFenced, let holders else { return false }
         return holders >> place & 1 == 1
     }
 
@@ -536,7 +545,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         steps = []
         committed = 0
         keysMarkedUpTo = 0
-        catchUpEnd = nil
+        catchUp = nil
         onCaughtUp = nil
     }
 
