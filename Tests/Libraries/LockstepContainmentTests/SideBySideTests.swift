@@ -1,3 +1,4 @@
+import Glibc
 import LockstepShards
 import LockstepTesting
 import Synchronization
@@ -56,6 +57,13 @@ private enum Reminding {
 
         distributed func remind() {}
     }
+}
+
+@Replicated private distributed actor Sleeper {
+    distributed func touch() {}
+
+    /// Keeps the thread of the asked replica busy.
+    @Query distributed func doze(microseconds: UInt32) { usleep(microseconds) }
 }
 
 @Suite("Two builds that run side by side", .timeLimit(.minutes(2)))
@@ -129,6 +137,38 @@ struct SideBySideTests {
             #expect([nil, 90].contains(try? await awaited))
             try await cluster.waitUntilReady()
             #expect(try await new.rest() == 90)
+        }
+    }
+
+    @Test(
+        "A replica of another build answers although a view began between its first agreement and the announcement of its state",
+        arguments: [false, true])
+    func viewDuringJoin(isDurable: Bool) async throws {
+        try await withTestCluster(of: 3, durable: isDurable) { cluster in
+            func host(_ group: GroupID = "sleeper", on name: String, build: UInt64) async throws -> Sleeper.Handle {
+                var options = cluster.usualOptions
+                options.execution = .dedicatedThread
+                options.build = build
+                return try await cluster[name].host(group, options: options) { Sleeper(actorSystem: $0) }
+            }
+            var old: [Sleeper.Handle] = []
+            for name in cluster.names { old.append(try await host(on: name, build: 1)) }
+            try await old[0].touch()
+            for name in cluster.names { _ = try await host("other", on: name, build: 1) }
+            try await cluster.waitUntilReady()
+            try await cluster["c"].leave()
+            try await cluster.start(["c"])
+
+            // One report of the first round is late, and the new replica reads that report only after the next view has begun.
+            async let reporter: Void = old[1].reading(.local).doze(microseconds: 600_000)
+            let new = try await host(on: "c", build: 2)
+            try await Task.sleep(for: .milliseconds(400))
+            async let joiner: Void = new.reading(.local).doze(microseconds: 1_200_000)
+            try await reporter
+            try await Task.sleep(for: .milliseconds(100))
+            _ = try await host("other", on: "c", build: 1)
+            try await joiner
+            try await new.touch()
         }
     }
 

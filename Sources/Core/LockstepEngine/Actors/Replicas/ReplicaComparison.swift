@@ -14,7 +14,8 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
     /// The state at the beginning of the open round.
     private var compared: (version: UInt64, state: CapturedState)?
     private var isTrusted = true
-    /// False from the arrival of a state until the replica has caught up. The rounds of that time are over, or do not wait for it.
+    /// False in a view that began before the replica's state was announced, until the replica has caught up. The rounds of that time are
+    /// over, or do not wait for it.
     private var takesPart = true
     /// True while a request of this replica is on its way.
     private var isRequesting = false
@@ -51,7 +52,8 @@ final class ReplicaComparison<Actor: ReplicatedActor>: ComparisonRunner {
         isRequesting = false
         doubts.isExamining.store(false, ordering: .relaxed)
         guard let plan else { return end() }
-        if plan.isWhole { takesPart = true }
+        takesPart = plan.isWhole
+        if !plan.isWhole { isTrusted = false }
         if !exchange(&isActive, with: true) { limit(to: isTrusted ? system.version : 0) }
         if !isTrusted { queue.hidden.hide(version: system.version) }
         if queue.hidden.isHiding { request() }

@@ -104,13 +104,18 @@ struct BuildComparison {
     }
 }
 
+extension GroupPart {
+    /// The places of the replicas that the rounds wait for from the beginning of the view: those with a ring and the state.
+    var reporters: Set<Int> { wholePlaces.intersection(layout.senders) }
+}
+
 extension BuildComparison.Plan {
     /// Returns nil if all replicas run one build.
     init?(_ part: GroupPart, in view: ClusterView) {
         guard part.mixesBuilds else { return nil }
         self.init(
             view: view.number, members: part.members, place: part.layout.me,
-            reporters: part.wholePlaces.intersection(part.layout.senders), isWhole: part.isWhole,
+            reporters: part.reporters, isWhole: part.isWhole,
             incomparable: part.unavailableMethods.incomparableProperties)
     }
 }

@@ -480,8 +480,7 @@ package final class DurableReplica: Replica, LoggingReplica, BufferedReplica, Qu
         if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         takesAll = false
-        // No round waits for a replica without a ring.
-        let isBypassed = comparison == .bypassed || !part.layout.senders.contains(part.layout.me)
+        let isBypassed = comparison == .bypassed || !part.reporters.contains(part.layout.me)
         note(part.mixesBuilds ? isBypassed ? .bypassed : .pending : nil)
         if exchange(&builds, with: part.builds) != part.builds { sharedAfter = open.end.version }
         if part.sources.count == part.members.count { log.releaseEntries() }

@@ -133,6 +133,10 @@ extension PollerLoop {
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
             if let snapshot = copy?.snapshot { restore(groupIndex, from: snapshot, at: 0) }
             if engine.value.hasState { poller.retained[group] = nil }
+            // The rounds of this view do not wait for a replica whose announcement came too late for it.
+            if part.mixesBuilds, !part.isWhole, engine.value.isRestored {
+                announceRestored(groupIndex, engine.value.attempt)
+            }
             groupTable.value.connect(part.groupNumber, to: groupIndex)
             groupTable.value.noteChanged(groupIndex)
             if engine.value.needsState {
